@@ -31,7 +31,8 @@
 #define BACKOFF_MAX_MS 1000
 #define ABSENT_MS 1000 /* without a first connection, until the owner is told */
 #define WELCOME_WAIT_MS 5000              /* for the node's answer to our hello */
-#define LISTEN_OFTEN_MS 5                 /* between changes, at most, that make whoever listens ask for a barrier */
+#define LISTEN_OFTEN_MS 25                /* between changes, at most, that make whoever listens ask for a barrier: more than
+                                           * between the batches of a member on which nobody waits */
 #define LISTEN_MS 300                     /* between two of these barriers: a third of the time for which one counts */
 #define LISTEN_LONG_MS 1000               /* who is told of changes again within that time counts as listening, and for as long */
 #define RETRY_MIN_MS 10                   /* between attempts after an unknown outcome */

@@ -487,8 +487,9 @@ static bool may_be_long(struct slice encoded, struct arena *arena)
 
     if (command_decode_envelope(encoded, &cmd, &body) < 0)
         return false; /* job_run() says what is wrong */
-    return cmd.kind == COMMAND_FILE_RENAME ||
-           (cmd.kind == COMMAND_DELETE_RANGE && command_decode(encoded, arena, &cmd) == 0 && cmd.del.range_end.len > 0);
+    if ((cmd.kind != COMMAND_FILE_RENAME && cmd.kind != COMMAND_DELETE_RANGE) || command_decode(encoded, arena, &cmd) < 0)
+        return false;
+    return cmd.kind == COMMAND_FILE_RENAME ? (cmd.file.flags & (FILE_LINK | FILE_WITH_VALUE)) == 0 : cmd.del.range_end.len > 0;
 }
 
 static bool has_long(struct apply_job *job)
@@ -537,7 +538,7 @@ bool apply_pump(struct node *n)
               n->workers.idle(n->workers.ctx, WORK_APPLY) && !has_long(job);
     n->apply_out = true;
     n->apply_began_ms = node_now(n);
-    pace_applied(n);
+    pace_applied(n, job->n_entries);
     if (!in_line) {
         n->workers.submit(n->workers.ctx, WORK_APPLY, &job->work);
         return false;

@@ -52,7 +52,7 @@ static void send_frame(struct node *n, uint64_t to, const struct peer_append *a)
     commit_was_told(n, to, min_u64(a->commit, a->prev_index + a->n_entries), a->prev_index + a->n_entries);
     reads_round_sent(n, to, a->round);
     if (a->n_entries > 0)
-        pace_sent(n, to);
+        pace_sent(n, to, a->n_entries);
 }
 
 static bool same_append(const struct peer_message *a, const struct peer_message *b)

@@ -28,7 +28,8 @@
 #define NODE_MAX_APPLY_GAP 5000                          /* committed and not applied, entries */
 #define NODE_MAX_UNFLUSHED_BYTES ((size_t)16 * 1024 * 1024) /* a leader takes no more; a follower takes appends as heartbeats */
 #define NODE_DISK_FULL_RETRY_MS 500
-#define NODE_PACE_MS 2   /* between what a member gets or applies that nobody waits for */
+#define NODE_PACE_MS 2   /* entries that nobody waits for gather into batches if they come more often */
+#define NODE_BATCH_MS 10 /* between two such batches, at most */
 #define NODE_GATHER_MS 2 /* of a command, for others to share its entry */
 #define NODE_ENTRY_TARGET_BYTES ((size_t)512 * 1024)     /* commands that wait together share an entry up to this */
 #define NODE_APPEND_BYTES ((size_t)8 * 1024 * 1024)      /* sent to one peer for one message of the core; it asks again */
@@ -432,8 +433,8 @@ void append_hurry(struct node *n, uint64_t peer); /* its clients ask: what it la
 /* pace.c */
 void pace_asked(struct node *n);                   /* by a client of this member */
 void pace_asked_by(struct node *n, uint64_t peer); /* by one of that follower */
-void pace_sent(struct node *n, uint64_t peer);     /* entries */
-void pace_applied(struct node *n);                 /* a job begins */
+void pace_sent(struct node *n, uint64_t peer, size_t entries);
+void pace_applied(struct node *n, size_t entries); /* a job begins */
 /* When entries may go to that follower; when entries up to that one may be applied. 0: now. */
 uint64_t pace_append_ms(struct node *n, uint64_t peer);
 uint64_t pace_apply_ms(const struct node *n, uint64_t applicable);

@@ -2,9 +2,10 @@
  *
  * Every entry costs every member a frame, a sync, a transaction and the processes that these wake. A client waits for its own
  * member, the leader and a quorum, not for the others. So as long as changes come quickly
- *  - the leader sends the entries of one follower's clients to another follower only every NODE_PACE_MS, if the leader and the
+ *  - the leader sends the entries of one follower's clients to another follower in batches, if the leader and the
  *    first one are a quorum (docs/decisions/026-of-three-two-are-enough.md), and
- *  - a member whose clients have asked for nothing applies what is committed only every NODE_PACE_MS.
+ *  - a member whose clients have asked for nothing applies what is committed in batches.
+ * The next batch follows after NODE_PACE_MS for each entry of the last one, at most after NODE_BATCH_MS.
  * After a pause, some changes are passed on at once. A follower whose clients begin to ask gets what it lacks before its answer.
  *
  * Where a quorum needs one of several followers, all get each entry at once, and the quickest answer counts. */
@@ -19,14 +20,16 @@ static bool is_recent(const struct node *n, uint64_t asked_ms)
     return asked_ms != 0 && node_now(n) < asked_ms + ACTIVE_MS;
 }
 
-/* ---- turns: one every NODE_PACE_MS, and those of the last while, if they were not taken ---- */
+/* ---- turns: one entry every NODE_PACE_MS, and those of the last while, if they were not taken ---- */
+
+#define AHEAD_MS ((TURNS - 1) * NODE_PACE_MS)
 
 /* Until when they are taken. */
-static void take_turn(const struct node *n, uint64_t *taken_ms)
+static void take_turns(const struct node *n, uint64_t *taken_ms, size_t entries)
 {
-    const uint64_t now_ms = node_now(n), last_ms = now_ms + TURNS * NODE_PACE_MS;
+    const uint64_t now_ms = node_now(n), last_ms = now_ms + AHEAD_MS + NODE_BATCH_MS;
 
-    *taken_ms = (*taken_ms > now_ms ? *taken_ms : now_ms) + NODE_PACE_MS;
+    *taken_ms = (*taken_ms > now_ms ? *taken_ms : now_ms) + entries * NODE_PACE_MS;
     if (*taken_ms > last_ms)
         *taken_ms = last_ms;
 }
@@ -34,9 +37,7 @@ static void take_turn(const struct node *n, uint64_t *taken_ms)
 /* 0: now. */
 static uint64_t next_turn_ms(const struct node *n, uint64_t taken_ms)
 {
-    const uint64_t ahead_ms = (TURNS - 1) * NODE_PACE_MS;
-
-    return taken_ms > node_now(n) + ahead_ms ? taken_ms - ahead_ms : 0;
+    return taken_ms > node_now(n) + AHEAD_MS ? taken_ms - AHEAD_MS : 0;
 }
 
 /* ---- the followers, as their leader sees them ---- */
@@ -73,12 +74,12 @@ void pace_asked_by(struct node *n, uint64_t peer)
         p->asked_ms = node_now(n);
 }
 
-void pace_sent(struct node *n, uint64_t peer)
+void pace_sent(struct node *n, uint64_t peer, size_t entries)
 {
     struct pace_of *p = of(n, peer);
 
     if (p != NULL)
-        take_turn(n, &p->taken_ms);
+        take_turns(n, &p->taken_ms, entries);
 }
 
 /* All who wait are clients of another follower, which is a quorum with this leader. */
@@ -107,9 +108,9 @@ uint64_t pace_append_ms(struct node *n, uint64_t peer)
 
 /* ---- applying ---- */
 
-void pace_applied(struct node *n)
+void pace_applied(struct node *n, size_t entries)
 {
-    take_turn(n, &n->pace.taken_ms);
+    take_turns(n, &n->pace.taken_ms, entries);
 }
 
 uint64_t pace_apply_ms(const struct node *n, uint64_t applicable)

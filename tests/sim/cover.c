@@ -43,7 +43,7 @@ static const struct {
     const char *name;
     uint64_t seed; /* one that has found it: the search begins there */
 } mutants[] = {
-    {"ack_before_sync", 6},           /* entries count as durable when they are appended */
+    {"ack_before_sync", 11},          /* entries count as durable when they are appended */
     {"lying_disk", 2},                /* a sync that does nothing */
     {"forgetful_vote", 3},            /* term and vote are not synced */
     {"no_sessions", 1},               /* a retried command is applied again */
@@ -53,14 +53,14 @@ static const struct {
     {"told_before_sync", 1},          /* a follower believes what it was told before its own log is durable */
     {"commit_goes_back", 1},          /* the library's commit index as it is */
     {"keepalive_without_round", 22},  /* a leader confirms keep-alives by itself */
-    {"keepalive_with_note", 17},      /* and leaves what a checkpoint noted */
+    {"keepalive_with_note", 19},      /* and leaves what a checkpoint noted */
     {"leases_forgotten", 2},          /* a new leader's clock gives leases a tenth of their time */
     {"early_change", 4},              /* a leader changes the membership before its first commit */
     {"trim_early", 4},                /* the log gives up what no checkpoint holds */
     {"two_changes_back", 37},         /* guard 20 of raft/core.c is missing */
     {"requeue_early", 1},             /* proposals are sent again while they may still be applied */
     {"remount_trusted", 5},           /* a key space counts as whole though nobody held its file open */
-    {"failed_write_trusted", 111},    /* nobody asks the kernel whether its writes came to the disk */
+    {"failed_write_trusted", 138},    /* nobody asks the kernel whether its writes came to the disk */
     {"map_without_reserve", 3},       /* the key space takes what grows until nothing goes any more */
     {"waits_for_ever", 3},            /* entries that are held back for a follower are never sent */
     {"error_told_once", 11},          /* what the kernel said to one process the next one does not learn */

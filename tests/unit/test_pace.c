@@ -1,5 +1,8 @@
 /* pace.c: who gets entries at once, and who in batches. */
+#include "client/client_impl.h"
 #include "tests/unit/node_bench.h"
+
+_Static_assert(LISTEN_OFTEN_MS > 2 * NODE_BATCH_MS, "a watcher that begins on a member with batches must end them");
 
 /* What was sent to that member, in frames with entries. */
 static size_t appends_to(const struct bench *b, uint64_t peer)
@@ -88,6 +91,33 @@ static void the_third_member_gets_what_a_followers_clients_write_in_batches(void
     assert_int_equal(appends_to(b, 2), 0);
     pass_time(b, NODE_PACE_MS);
     assert_int_equal(appends_to(b, 2), 1);
+    bench_free(b);
+}
+
+/* Batches that member 2 gets of so many entries, which member 3 proposes at that distance. */
+static size_t batches_of(struct bench *b, uint64_t *next, unsigned entries, uint64_t distance_ms)
+{
+    size_t batches = 0;
+
+    for (unsigned i = 0; i < entries; i++) {
+        b->n_sent = 0;
+        forward_from(b, 3, (*next)++);
+        has_all(b, 3);
+        pass_time(b, distance_ms);
+        batches += appends_to(b, 2);
+    }
+    return batches;
+}
+
+static void batches_grow_under_load_and_end_with_it(void **state)
+{
+    struct bench *b = leader_of(3);
+    uint64_t next = write_a_lot(b);
+
+    batches_of(b, &next, 2 * NODE_BATCH_MS, 1);
+    assert_int_equal(batches_of(b, &next, 5 * NODE_BATCH_MS, 1), 5);
+    batches_of(b, &next, NODE_BATCH_MS, 2 * NODE_PACE_MS);
+    assert_int_equal(batches_of(b, &next, 10, 2 * NODE_PACE_MS), 10);
     bench_free(b);
 }
 
@@ -184,10 +214,10 @@ static void committed_entries_are_applied_at_once_when_somebody_waits(void **sta
 }
 
 /* Until a millisecond before what waits is due. */
-static void almost_wait(struct bench *b)
+static void almost_wait(struct bench *b, uint64_t due_ms)
 {
-    assert_true(b->timer > b->now && b->timer <= b->now + NODE_PACE_MS);
-    b->now = b->timer - 1;
+    assert_true(b->timer > b->now && b->timer <= due_ms && due_ms <= b->now + NODE_BATCH_MS);
+    pass_time(b, due_ms - 1 - b->now);
 }
 
 /* That millisecond may end between any two looks at the clock. */
@@ -202,7 +232,7 @@ static void entries_that_wait_are_sent_whenever_the_clock_ticks(void **state)
             b->n_sent = 0;
             forward_from(b, 3, next++);
         } while (appends_to(b, 2) > 0);
-        almost_wait(b);
+        almost_wait(b, append_due_ms(b->node));
         b->tick_in = ++ticks;
         forward_from(b, 3, next++);
         assert_true(appends_to(b, 2) == 1 || b->timer <= b->now + 1);
@@ -224,7 +254,7 @@ static void entries_that_wait_are_applied_whenever_the_clock_ticks(void **state)
             assert_int_equal(append_from(b, 2, 5, e.index - 1, e.index == 2 ? 1 : 5, e.index, &e, 1), 0);
             node_status(b->node, &s);
         } while (s.applied_index == e.index++);
-        almost_wait(b);
+        almost_wait(b, b->node->apply_due_ms);
         b->tick_in = ++ticks;
         assert_int_equal(append_from(b, 2, 5, e.index - 1, 5, e.index, &e, 1), 0);
         node_status(b->node, &s);
@@ -239,6 +269,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_third_member_gets_what_a_followers_clients_write_in_batches),
+        cmocka_unit_test(batches_grow_under_load_and_end_with_it),
         cmocka_unit_test(a_few_changes_in_a_row_wait_for_nothing),
         cmocka_unit_test(whose_clients_ask_gets_what_it_lacks_before_the_answer),
         cmocka_unit_test(whose_clients_begin_to_write_gets_their_entries_at_once),
