@@ -81,6 +81,7 @@ struct config {
     uint64_t snapshot_count, snapshot_bytes, catchup_entries, reader_timeout_s;
     uint64_t catchup_bytes;    /* 0: as many entries as were asked for, whatever they take */
     uint64_t defragment_bytes; /* free in the store's file; 0: never by itself */
+    bool values_once;
     uint64_t snapshot_rate_bytes; /* a second, to each member that is sent a checkpoint; 0: no limit */
     uint64_t max_learners;
     struct command_limits limits;

@@ -31,6 +31,7 @@ enum flag { /* in the order of --help */
     FLAG_CATCHUP,
     FLAG_SNAPSHOT_RATE,
     FLAG_DEFRAGMENT,
+    FLAG_VALUES_ONCE,
     FLAG_READER_TIMEOUT,
     FLAG_CLIENT_CERT,
     FLAG_CLIENT_KEY,

@@ -55,6 +55,9 @@ static const struct flag_row rows[] = {
     [FLAG_DEFRAGMENT] = {"defragment-free-bytes", "67108864", "BYTES",
         "defragment the store automatically when at least this much of its file, and most of it, is free; 0: never",
         GROUP_STORE, KIND_NUMBER, FATE_NODE, 0, INT64_MAX},
+    [FLAG_VALUES_ONCE] = {"store-values-once", NULL, NULL,
+        "keep no copy of values of 65 to 512 bytes beside their keys: the store is smaller, and long lists are slower",
+        GROUP_STORE, KIND_SWITCH},
     [FLAG_READER_TIMEOUT] = {"reader-timeout", "30", "S",
         "warn about a process that has read one snapshot of the store for this long; after twice this time, restart it if it "
         "is a front end of this node; 0: never", GROUP_STORE},

@@ -57,6 +57,7 @@ static int take_limits(struct parse *p)
     c->removal_rows = config_number(p, FLAG_COMPACTION_ROWS);
     c->removal_pause_ms = config_number(p, FLAG_COMPACTION_SLEEP);
     c->defragment_bytes = config_number(p, FLAG_DEFRAGMENT);
+    c->values_once = config_is_set(p, FLAG_VALUES_ONCE);
     c->warn_apply_ms = config_number(p, FLAG_WARN_APPLY);
     c->reuse_port = config_is_set(p, FLAG_REUSE_PORT);
     if (bytes > REQUEST_LIMIT_BYTES &&

@@ -71,7 +71,7 @@ static int list_add(struct rename *r, struct moved_list *l, struct slice suffix,
         return rc;
     l->n++;
     r->count++;
-    r->bytes += 2 * (r->op->path.len + r->op->path2.len + 2 * suffix.len) + (node->is_inline ? node->value_len : 0);
+    r->bytes += 2 * (r->op->path.len + r->op->path2.len + 2 * suffix.len) + node_short_bytes(node);
     if (r->count > r->max_keys || r->bytes > RENAME_MAX_BYTES)
         r->status = STATUS_CROSS_DEVICE;
     *ret_item = m;

@@ -48,6 +48,13 @@ struct node {
     struct slice value; /* if inline */
 };
 
+/* What the value adds to the key's row for the quota and other limits: the same on all members, whether they have it
+ * there or not (STORE_VALUES_ONCE). */
+static inline uint64_t node_short_bytes(const struct node *n)
+{
+    return n->value_len <= INLINE_VALUE_MAX_BYTES ? n->value_len : 0;
+}
+
 void node_row_encode(const struct node *n, struct bytes *out);
 int node_row_decode(struct slice row, struct node *ret_node);
 

@@ -30,6 +30,7 @@ enum store_flags {
      * store_open() begins one of the next epoch, from the newest checkpoint that the log reaches back to, or an empty
      * one (store/trust.h). store_close() syncs and clears the mark. */
     STORE_UNSYNCED = 4,
+    STORE_VALUES_ONCE = 8, /* only the shortest values get a copy beside their key: less room, slower scans, the same answers */
 };
 
 struct store_options {

@@ -26,7 +26,7 @@ void usage_rows(struct usage *u, int64_t bytes)
 
 void usage_key(struct usage *u, int sign, size_t key_bytes, const struct node *node)
 {
-    uint64_t row = USAGE_KEY_BYTES + key_bytes + (node->is_inline ? node->value_len : 0);
+    uint64_t row = USAGE_KEY_BYTES + key_bytes + node_short_bytes(node);
     uint64_t live = USAGE_LOG_BYTES + key_bytes + node->value_len;
 
     u->row_bytes += sign > 0 ? row : -row;

@@ -95,6 +95,14 @@ static int forget_replaced(struct apply *a, const struct node *before, const str
     return a->exchanges || view_ino(before) == view_ino(after) ? 0 : forget_node(a, view_ino(before));
 }
 
+/* Older programs read both kinds of rows, but count a short value only if it is inline. */
+static uint64_t inline_max_bytes(const struct apply *a)
+{
+    const bool once = (a->snap->store->flags & STORE_VALUES_ONCE) != 0 && snap_cluster_reached(a->snap, VERSION_0_3);
+
+    return once ? SHARED_VALUE_MIN_BYTES - 1 : INLINE_VALUE_MAX_BYTES;
+}
+
 int apply_key_put(struct apply *a, struct slice key, const struct node *prev, const struct change *change)
 {
     const bool refers = change->value_rev.main != 0;
@@ -106,7 +114,7 @@ int apply_key_put(struct apply *a, struct slice key, const struct node *prev, co
         .attrs = change->attrs,
         .value_len = change->value_len,
         .value_rev = refers ? change->value_rev : a->next,
-        .is_inline = change->value_len <= INLINE_VALUE_MAX_BYTES,
+        .is_inline = change->value_len <= inline_max_bytes(a),
     };
     struct log_row row = {.value_rev = node.value_rev};
     int rc = 0;
@@ -254,7 +262,7 @@ int apply_keep_value(struct apply *a, const struct node *prev, struct change *ch
     change->value_len = prev->value_len;
     change->value = slice_make(NULL, 0);
     change->value_rev = prev->value_len >= SHARED_VALUE_MIN_BYTES ? prev->value_rev : (struct rev){0, 0};
-    if (prev->value_len > INLINE_VALUE_MAX_BYTES)
+    if (prev->value_len > inline_max_bytes(a))
         return 0;
     return range_value(a->snap, prev, a->arena, &change->value);
 }

@@ -443,7 +443,8 @@ void world_start_node(struct world *w, int i)
         .n_members = s->joined ? 0 : (size_t)w->n_first, .joined = s->joined, .instance = s->instance,
         .lax_reconfig = w->lax_reconfig, .max_learners = 2,
         .heartbeat_ms = 50, .election_ms = 500, .proposal_timeout_ms = 3000, .store_dir = s->dir,
-        .store_flags = w->marked_stores ? STORE_UNSYNCED : STORE_NOSYNC, .keep_store = sim_pages_keep, .keep_ctx = s,
+        .store_flags = (w->marked_stores ? STORE_UNSYNCED : STORE_NOSYNC) | (s->life % 2 != 0 ? STORE_VALUES_ONCE : 0),
+        .keep_store = sim_pages_keep, .keep_ctx = s,
         .kept_store_fd = sim_pages_kept_fd(s->pages), .store_map_bytes = w->map_bytes != 0 ? w->map_bytes : (size_t)256 << 20, .log_segment_bytes = w->segment_bytes,
         .log_cache_bytes = 32 * 1024, .append_piece_bytes = w->append_piece_bytes, .lease_note_ms = 1500,
         .checkpoint_entries = w->checkpoint_entries, .catchup_entries = w->catchup_entries};
@@ -819,7 +820,7 @@ static void frame_arrives(struct world *w, struct sim_node *s, const struct sim_
     char text[256];
     int rc;
 
-    if (getenv("SIM_FRAMES") != NULL) {
+    if (w->verbose && getenv("SIM_FRAMES") != NULL) {
         struct arena a;
         struct peer_message m = {0};
 

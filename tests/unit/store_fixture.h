@@ -21,11 +21,12 @@ struct fixture {
     struct arena arena;
     uint64_t index;  /* of the last entry */
     int64_t time_ns; /* of the next command */
+    unsigned flags;  /* further ones, from the next fixture_open() on */
 };
 
 static inline void fixture_open(struct fixture *f)
 {
-    struct store_options options = {.flags = STORE_WRITER | STORE_NOSYNC, .cluster_id = 7, .map_bytes = 1u << 30};
+    struct store_options options = {.flags = STORE_WRITER | STORE_NOSYNC | f->flags, .cluster_id = 7, .map_bytes = 1u << 30};
 
     assert_int_equal(0, store_open(f->store_dir, &options, &f->store));
 }

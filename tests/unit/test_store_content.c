@@ -307,6 +307,44 @@ static void parts_go_into_the_content_that_is_there(void **state)
     fixture_end(&f);
 }
 
+static int count_inline(void *ctx, const struct store_row *row)
+{
+    *(unsigned *)ctx += row->is_inline;
+    return 0;
+}
+
+static unsigned copies(struct fixture *f)
+{
+    struct store_read *r;
+    unsigned count = 0;
+
+    assert_int_equal(0, store_read_begin(f->store, &r));
+    assert_int_equal(0, store_each_row(r, STORE_ROWS_KEYS, count_inline, &count));
+    store_read_end(r);
+    return count;
+}
+
+static void values_are_kept_once_when_no_member_can_go_back(void **state)
+{
+    struct fixture f;
+
+    fixture_begin(&f);
+    store_close(f.store);
+    f.flags = STORE_VALUES_ONCE;
+    fixture_open(&f);
+    write_file(&f, "/f", filled(&f, 'a', 65));
+    assert_int_equal(1, copies(&f));
+    fixture_apply(&f, (struct command){.kind = COMMAND_CLUSTER_VERSION, .cluster_version.version = VERSION_0_3});
+    write_file(&f, "/f", filled(&f, 'b', 65));
+    assert_int_equal(0, copies(&f));
+    compact(&f, meta_of(&f).revision);
+    expect_at(&f, "/f", 0, 65, 62, "bbb");
+    write_file(&f, "/f", filled(&f, 'c', 64));
+    assert_int_equal(1, copies(&f));
+    check(&f);
+    fixture_end(&f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -314,6 +352,7 @@ int main(void)
         cmocka_unit_test(parts_go_into_the_content_that_is_there),
         cmocka_unit_test(an_appended_file_goes_on_under_another_name),
         cmocka_unit_test(names_share_a_file),
+        cmocka_unit_test(values_are_kept_once_when_no_member_can_go_back),
         cmocka_unit_test(appends_are_as_before_until_all_members_know),
     };
 

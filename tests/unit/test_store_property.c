@@ -66,6 +66,7 @@ static void do_reopen(struct world *w)
 
     commit_batch(w);
     store_close(f->store);
+    f->flags ^= STORE_VALUES_ONCE;
     fixture_open(f);
     check_reads(w);
     begin_batch(w);
