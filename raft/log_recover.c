@@ -507,9 +507,8 @@ static int tail_is_dirty(struct replay *r, uint64_t end)
             return rc;
         if (len == 0)
             return 0;
-        for (size_t i = 0; i < len; i++)
-            if (data[i] != 0)
-                return 1;
+        if (data[0] != 0 || memcmp(data, data + 1, len - 1) != 0)
+            return 1;
         end += len;
     }
     return 0;

@@ -338,7 +338,8 @@ static int dump_event(void *ctx, const struct event *e)
     }
     d->rows = grow(d->rows, &d->cap, d->n + 1, sizeof *d->rows);
     row = &d->rows[d->n++];
-    snprintf(row->value, sizeof row->value, "%.*s", (int)value.len, (const char *)value.data);
+    snprintf(row->value, sizeof row->value, "%.*s", (int)(value.len < sizeof row->value ? value.len : sizeof row->value - 1),
+             (const char *)value.data);
     row->value[strcspn(row->value, (const char[]){VALUE_END, 0})] = '\0';
     row->revision = e->rev.main;
     snprintf(row->key, sizeof row->key, "%.*s", (int)e->key.len, (const char *)e->key.data);

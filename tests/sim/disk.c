@@ -15,7 +15,7 @@ struct pending_write {
 };
 
 struct content {
-    uint8_t *data; /* zeros behind len */
+    uint8_t *data;
     uint64_t len, cap;
 };
 
@@ -55,22 +55,13 @@ static bool lying;
 static void content_resize(struct content *c, uint64_t len)
 {
     if (len > c->cap) {
-        uint64_t cap = c->cap == 0 ? 4096 : c->cap;
-        uint8_t *data;
-
-        while (cap < len)
-            cap *= 2;
-        data = calloc(1, cap);
-        if (data == NULL)
+        c->cap = len > 2 * c->cap ? len : 2 * c->cap;
+        c->data = realloc(c->data, c->cap);
+        if (c->data == NULL)
             abort();
-        if (c->len > 0)
-            memcpy(data, c->data, c->len);
-        free(c->data);
-        c->data = data;
-        c->cap = cap;
     }
-    if (len < c->len)
-        memset(c->data + len, 0, c->len - len);
+    if (len > c->len)
+        memset(c->data + c->len, 0, len - c->len);
     c->len = len;
 }
 

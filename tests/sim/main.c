@@ -1,6 +1,7 @@
 /* main.c - sim [-v] [-n seeds] [-t seconds] [-m mutant] [seed]; sim -l lists the mutants. Runs one seed, or so many from
  * it on, or as many as that time allows. Exit status 1 at the first broken promise.
  * SEED and SEEDS in the environment do the same. */
+#include <malloc.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -181,6 +182,8 @@ int main(int argc, char **argv)
         seed = strtoull(env_seed, NULL, 0);
     else
         seed = mutant_seed();
+    mallopt(M_MMAP_MAX, 0); /* the next world uses the memory of the last one, without page faults */
+    mallopt(M_TRIM_THRESHOLD, -1);
     atexit(clean_up);
     clock_gettime(CLOCK_MONOTONIC, &begin);
     for (uint64_t i = 0; i < seeds && (seconds == 0 || seconds_since(&begin) < (double)seconds); i++, done++) {
