@@ -656,7 +656,8 @@ static int open_node(struct program *p, const char *store_dir)
         .keep_store = keep_store,
         .keep_ctx = &p->kept,
         .kept_store_fd = kept_take(&p->kept),
-        .store_flags = STORE_UNSYNCED | (c->values_once ? STORE_VALUES_ONCE : 0), /* checkpoints and the log make a store again that a crash spoilt */
+        /* checkpoints and the log make a store again that a crash spoilt */
+        .store_flags = STORE_UNSYNCED | (c->values_once ? STORE_VALUES_ONCE : 0),
         .logger = &p->logger,
     };
     struct node_callbacks callbacks = {.ctx = p,
