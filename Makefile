@@ -196,10 +196,12 @@ lint:
 	tests/lint/run
 # gcc's analyser on the C files in ANALYZE; each file again only when it or a header has changed. Its warning of uninitialized values
 # does not follow structures that a function fills, nor that of leaks memory in a list's items: LeakSanitizer watches those.
+# From gcc 13 on it takes dup2() onto a standard descriptor for a leak, and does not know that cmocka's assertions end a test.
 analyze: $(ANALYZE:%.c=$(BUILD)/analyze/%.ok)
 $(BUILD)/analyze/%.ok: %.c
 	@mkdir -p $(@D)
-	$(Q)$(CC) $(ALL_CFLAGS) $(shell pkg-config --cflags fuse3) -O1 -g0 -fanalyzer -fdiagnostics-path-format=none -Wno-analyzer-use-of-uninitialized-value -Wno-analyzer-malloc-leak -MF $(@:.ok=.d) -MT $@ -c $< -o $(@:.ok=.o)
+	$(Q)$(CC) $(ALL_CFLAGS) $(shell pkg-config --cflags fuse3) -O1 -g0 -fanalyzer -fdiagnostics-path-format=none -Wno-analyzer-use-of-uninitialized-value -Wno-analyzer-malloc-leak \
+		-Wno-analyzer-fd-leak $(if $(filter tests/unit/%,$<),-Wno-analyzer-fd-use-without-check) -MF $(@:.ok=.d) -MT $@ -c $< -o $(@:.ok=.o)
 	@touch $@
 
 # ---- installing ----

@@ -150,6 +150,19 @@ static void free_work(struct work *w)
     free(w);
 }
 
+/* Frees the first job of a list, and returns a copy for its callback. */
+static struct password_job take_job(struct passwords *p, struct list *jobs)
+{
+    struct password_job *j = LIST_ITEM(jobs->next, struct password_job, link);
+    const struct password_job copy = *j;
+
+    list_remove(&j->link);
+    jobs->next = copy.link.next; /* it is so already, which gcc's analyser does not see */
+    p->n_jobs--;
+    free(j);
+    return copy;
+}
+
 static void work_done(uv_work_t *uv, int status)
 {
     struct work *w = uv->data;
@@ -160,12 +173,8 @@ static void work_done(uv_work_t *uv, int status)
     if (w->compares && w->rc == 1)
         remember(p, w->mark);
     while (!list_empty(&w->jobs)) {
-        struct password_job *j = LIST_ITEM(w->jobs.next, struct password_job, link);
-        struct password_job copy = *j;
+        const struct password_job copy = take_job(p, &w->jobs);
 
-        list_remove(&j->link);
-        p->n_jobs--;
-        free(j);
         copy.fn(copy.arg, w->rc, hash);
     }
     free_work(w);
@@ -287,12 +296,8 @@ static void give_answers(uv_idle_t *idle)
 
     uv_idle_stop(idle);
     while (!list_empty(&p->answered)) {
-        struct password_job *j = LIST_ITEM(p->answered.next, struct password_job, link);
-        struct password_job copy = *j;
+        const struct password_job copy = take_job(p, &p->answered);
 
-        list_remove(&j->link);
-        p->n_jobs--;
-        free(j);
         copy.fn(copy.arg, copy.rc, slice_make(NULL, 0));
     }
 }
