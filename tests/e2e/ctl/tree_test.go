@@ -139,7 +139,7 @@ func TestDiffAndLogSayWhatChanged(t *testing.T) {
 		t.Errorf("diff of a file: %s", diff)
 	}
 
-	line := `(?m)^ +%d 20\d\d-\d\d-\d\dT\d\d:\d\d:\d\dZ by n1(?: \(quorumctl, root\))?  %s$` // before the cluster is of version 0.3 the member alone
+	line := `(?m)^ +%d 20\d\d-\d\d-\d\dT\d\d:\d\d:\d\dZ by n1(?: \(quorumctl, ` + ownUser() + `\))?  %s$` // before the cluster is of version 0.3 the member alone
 	log := ctlOf(t, n.n, "log", "/app")
 	want := regexp.MustCompile(fmt.Sprintf(line+`\n`+line+`\n`+line+`\n`+line, 6, `1 written  1 removed  "new", ...`, 5, `1 written  "text"`,
 		3, `1 written  "binary"`, 2, `1 written  "text"`))

@@ -43,8 +43,16 @@ func untilKept(t *testing.T, n *cluster.Node) {
 		key := "/first-" + n.Name
 		ctlOf(t, n, "put", key, "v")
 		out := ctlOf(t, n, "log", key, "--limit", "1")
-		return strings.Contains(out, " (quorumctl, root)  "), out
+		return strings.Contains(out, " (quorumctl, "+ownUser()+")  "), out
 	})
+}
+
+// ownUser is what the log calls the user who runs the tests.
+func ownUser() string {
+	if os.Geteuid() == 0 {
+		return "root"
+	}
+	return fmt.Sprint("uid ", os.Geteuid())
 }
 
 func run(t *testing.T, cmd *exec.Cmd) {
@@ -92,9 +100,9 @@ func TestLogSaysThroughWhom(t *testing.T) {
 	}
 	write(t, dir, map[string]string{"from": "content"})
 	run(t, exec.Command("cp", filepath.Join(dir, "from"), in("copied")))
-	last("copied", `n2 \(mount, root, cp\)`)
+	last("copied", `n2 \(mount, `+ownUser()+`, cp\)`)
 	run(t, exec.Command("sh", "-c", `sort "$1" > "$2"`, "sh", filepath.Join(dir, "from"), in("sorted")))
-	last("sorted", `n2 \(mount, root, sort\)`) // not the shell, which has opened the file
+	last("sorted", `n2 \(mount, `+ownUser()+`, sort\)`) // not the shell, which has opened the file
 	touch := exec.Command("touch", in("touched"))
 	touch.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 12345, Gid: 12345}}
 	run(t, touch)
@@ -104,15 +112,15 @@ func TestLogSaysThroughWhom(t *testing.T) {
 	})
 	last("touched", `n2 \(mount, uid 12345, touch\)`)
 	run(t, exec.Command("mv", in("copied"), in("moved")))
-	last("moved", `n2 \(mount, root, mv\)`)
+	last("moved", `n2 \(mount, `+ownUser()+`, mv\)`)
 	run(t, exec.Command("rm", in("moved")))
-	last("moved", `n2 \(mount, root, rm\)`)
+	last("moved", `n2 \(mount, `+ownUser()+`, rm\)`)
 
 	// A program's name is its owner's choice: nothing of it reaches a terminal.
 	hostile := filepath.Join(dir, "\x1b[7m\"a, b\n")
 	run(t, exec.Command("cp", "/bin/mkdir", hostile))
 	run(t, exec.Command(hostile, in("hostile")))
-	last("hostile", regexp.QuoteMeta(`n2 (mount, root, "\x1b[7m\"a, b\n")`))
+	last("hostile", regexp.QuoteMeta(`n2 (mount, `+ownUser()+`, "\x1b[7m\"a, b\n")`))
 	if got := changes(t, first, "/dir/hostile"); len(got) != 1 || got[0].Program != "\x1b[7m\"a, b\n" || got[0].Way != "mount" {
 		t.Errorf("JSON: %+v", got)
 	}

@@ -14,6 +14,7 @@ import (
 
 // The kernel gives the number of a connection that has ended to the next mount, which may be anybody's.
 func TestTheEndOfAMountEndsNoOtherOne(t *testing.T) {
+	cluster.NeedMounts(t)
 	cluster.Alone(t, "it needs the number that a mount has just had")
 	n := cluster.Start(t, cluster.Options{}).Nodes[0]
 	if _, err := n.Put("/x", "1"); err != nil {

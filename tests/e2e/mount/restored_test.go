@@ -14,6 +14,7 @@ import (
 // A mount that the node does not run outlives it. When the node comes back with the data of a backup, the mount shows these,
 // not what it had open.
 func TestAMountFollowsARestore(t *testing.T) {
+	cluster.NeedMounts(t)
 	n := cluster.Start(t, cluster.Options{}).Nodes[0]
 	put := func(key, value string) {
 		t.Helper()
