@@ -11,6 +11,9 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
+#define ASLEEP_LOOKS 1000 /* at a writer that still runs, with a pause between them */
+#define ASLEEP_PAUSE_US 100
+
 enum capability { OVERRIDE = 1, FSETID = 4, ADMIN = 21 }; /* CAP_DAC_OVERRIDE, CAP_FSETID, CAP_SYS_ADMIN */
 
 /* The text of /proc/THREAD/FILE, or "" */
@@ -112,13 +115,23 @@ pid_t caller_process(pid_t thread)
     return *at != 0 ? (pid_t)atoi(at) : thread;
 }
 
-bool caller_call(pid_t thread, struct system_call *ret_call)
+/* The kernel tells the call only while the thread sleeps. One that has just sent a request, or got a signal, soon will. */
+static bool read_call(pid_t thread, unsigned looks, struct system_call *ret_call)
 {
     unsigned long long *a = ret_call->args;
     char text[256];
 
     read_text(thread, "syscall", text, sizeof(text));
+    while (--looks > 0 && strcmp(text, "running\n") == 0) {
+        usleep(ASLEEP_PAUSE_US);
+        read_text(thread, "syscall", text, sizeof(text));
+    }
     return sscanf(text, "%ld %llx %llx %llx %llx", &ret_call->number, &a[0], &a[1], &a[2], &a[3]) == 5;
+}
+
+bool caller_call(pid_t thread, struct system_call *ret_call)
+{
+    return read_call(thread, 1, ret_call);
 }
 
 /* Two pieces, since the page after the first one may not be there. */
@@ -133,13 +146,13 @@ size_t caller_bytes(pid_t thread, unsigned long long address, char *bytes, size_
     return n > 0 ? (size_t)n : 0;
 }
 
-bool caller_writes(pid_t thread, uint64_t at, char *bytes, size_t size)
+static bool read_written(pid_t thread, uint64_t at, char *bytes, size_t size)
 {
     struct system_call call;
     char file[64], text[256];
     uint64_t start;
 
-    if (!caller_call(thread, &call))
+    if (!read_call(thread, ASLEEP_LOOKS, &call))
         return false;
     if (call.number == SYS_pwrite64) {
         start = call.args[3];
@@ -153,6 +166,19 @@ bool caller_writes(pid_t thread, uint64_t at, char *bytes, size_t size)
     }
     return at >= start && at - start + size <= call.args[2] &&
            caller_bytes(thread, call.args[1] + (at - start), bytes, size) == size;
+}
+
+char *caller_uncut(pid_t thread, uint64_t at, const char *data, size_t size)
+{
+    char *whole = memchr(data, 0, size) != NULL ? malloc(size) : NULL;
+    bool cut = whole != NULL && read_written(thread, at, whole, size) && memcmp(data, whole, size) != 0;
+
+    for (size_t i = 0; cut && i < size; i++)
+        cut = data[i] == whole[i] || data[i] == 0; /* else something else was found */
+    if (cut)
+        return whole;
+    free(whole);
+    return NULL;
 }
 
 bool caller_makes_name(pid_t thread)

@@ -42,8 +42,11 @@ struct system_call {
 bool caller_call(pid_t thread, struct system_call *ret_call);
 /* The bytes at an address of the thread's process, as far as its memory goes. Returns their number; 0: none. */
 size_t caller_bytes(pid_t thread, unsigned long long address, char *ret_bytes, size_t size);
-/* What the thread gives to write(2) or pwrite(2) for that part of a file. False: it cannot be read, or it is in another call. */
-bool caller_writes(pid_t thread, uint64_t at, char *ret_bytes, size_t size);
+/* Before Linux 6.6: when an answer to another process says that the file has become shorter, the kernel fills the rest of
+ * that page with zeros, also while what is written is being copied to it or from it. So data with a zero anywhere are compared
+ * with what the thread gives to write(2) or pwrite(2) for that part of the file. Returns a copy of that, to be freed, if it
+ * differs; NULL: the data are right, or cannot be compared. */
+char *caller_uncut(pid_t thread, uint64_t at, const char *data, size_t size);
 /* Whether the system call that the thread is in makes a name: the kernel looks for it first, and does not say what for. */
 bool caller_makes_name(pid_t thread);
 

@@ -750,33 +750,6 @@ static void take_privileges(const struct mount *m, struct inode *i)
     b->attrs.mode = st.st_mode & 07777 & ~(unsigned)(S_ISUID | ((st.st_mode & S_IXGRP) != 0 ? S_ISGID : 0));
 }
 
-/* Before Linux 6.6: when an answer to another process says that the file has become shorter, the kernel fills the rest of
- * that page with zeros, also while the page carries what is written. So what has zeros up to the end of a page is compared
- * with the writer's memory. Returns a copy of that if it differs; NULL: the data are right, or cannot be compared. */
-static char *find_cut(fuse_req_t req, const char *data, size_t size, off_t off)
-{
-    const size_t page = (size_t)sysconf(_SC_PAGESIZE);
-    bool zeros = size != 0 && data[size - 1] == 0, differs = false;
-    char *whole;
-
-    for (size_t end = page - (size_t)off % page; end < size && !zeros; end += page)
-        zeros = data[end - 1] == 0;
-    whole = zeros ? malloc(size) : NULL;
-    if (whole != NULL && caller_writes(fuse_req_ctx(req)->pid, (uint64_t)off, whole, size))
-        for (size_t i = 0; i < size; i++) {
-            if (data[i] != whole[i] && data[i] != 0) { /* something else was found */
-                differs = false;
-                break;
-            }
-            differs = differs || data[i] != whole[i];
-        }
-    if (!differs) {
-        free(whole);
-        whole = NULL;
-    }
-    return whole;
-}
-
 void ops_write(fuse_req_t req, fuse_ino_t id, const char *data, size_t size, off_t off, struct fuse_file_info *fi)
 {
     struct mount *m = fuse_req_userdata(req);
@@ -806,7 +779,7 @@ void ops_write(fuse_req_t req, fuse_ino_t id, const char *data, size_t size, off
         fuse_reply_err(req, errno_of(rc));
         return;
     }
-    whole = h->paged && !fi->writepage && !appends ? find_cut(req, data, size, off) : NULL;
+    whole = h->paged && !fi->writepage && !appends ? caller_uncut(fuse_req_ctx(req)->pid, (uint64_t)off, data, size) : NULL;
     rc = appends ? commit_append_buffer(m, i, &b) : commit_buffer(m, i, false, &b);
     if (rc == 0 && appends)
         rc = buffer_append(b, slice_make(data, size), max_bytes(m, b->size + size));
