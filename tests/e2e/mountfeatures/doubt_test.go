@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"sync"
 	"syscall"
 	"testing"
 
@@ -84,15 +85,21 @@ func TestAFailedSyncLosesNothingThatWasClosed(t *testing.T) {
 		syscall.Kill(pid, syscall.SIGSTOP)
 		defer syscall.Kill(pid, syscall.SIGCONT)
 	}
+	var closing sync.WaitGroup // all at once: some seconds without a leader make the mount read-only
 	for i, f := range writers {
-		_, err := f.WriteAt([]byte("new"), 0)
-		if err = errors.Join(err, f.Close()); err != nil {
-			t.Fatal(err)
-		}
-		if err := readers[i].Sync(); i == 0 && err == nil {
-			t.Error("fsync() succeeds without a quorum")
-		}
+		closing.Add(1)
+		go func() {
+			defer closing.Done()
+			_, err := f.WriteAt([]byte("new"), 0)
+			if err = errors.Join(err, f.Close()); err != nil {
+				t.Error(err)
+			}
+			if err := readers[i].Sync(); i == 0 && err == nil {
+				t.Error("fsync() succeeds without a quorum")
+			}
+		}()
 	}
+	closing.Wait()
 	for _, o := range c.Others(n) {
 		syscall.Kill(o.NodePID(), syscall.SIGCONT)
 	}
