@@ -134,7 +134,7 @@ func (r *room) untilEmpty() {
 	}
 }
 
-// isIdle says whether for a tenth of the last second the processors had nothing to do.
+// isIdle says whether for a third of the last second the processors had nothing to do.
 func (r *room) isIdle() bool {
 	if time.Since(r.looked) < 900*time.Millisecond {
 		return false
@@ -152,5 +152,5 @@ func (r *room) look(stat string, now time.Time) bool {
 	all := idle + user + nice + system + irq + softirq + steal
 	since, free, passed := now.Sub(r.looked), idle-r.idle, all-r.all
 	r.looked, r.idle, r.all = now, idle, all
-	return since < 3*time.Second && 10*free > passed
+	return since < 3*time.Second && 3*free > passed
 }

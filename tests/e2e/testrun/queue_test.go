@@ -33,9 +33,9 @@ func TestAnotherTestBeginsWhileProcessorsAreIdle(t *testing.T) {
 		why   string
 	}{
 		{"cpu  100 0 100 9000 0 0 0 0 0 0", time.Hour, false, "nothing is known of the last second"},
-		{"cpu  150 90 150 9005 5 0 0 0 0 0", time.Second, false, "a twentieth of it was free"},
-		{"cpu  230 90 230 9030 20 0 0 0 0 0", time.Second, true, "a fifth of it was free"},
-		{"cpu  230 90 230 9830 20 0 0 0 0 0", 4 * time.Second, false, "it is not the last second"},
+		{"cpu  150 50 150 9030 20 0 0 0 0 0", time.Second, false, "a quarter of it was free"},
+		{"cpu  200 50 200 9130 20 0 0 0 0 0", time.Second, true, "half of it was free"},
+		{"cpu  200 50 200 9930 20 0 0 0 0 0", 4 * time.Second, false, "it is not the last second"},
 		{"cpu?", time.Second, false, "it cannot be read"},
 	} {
 		now = now.Add(c.after)
