@@ -25,7 +25,7 @@ static void *run_writer(void *arg)
 {
     writer = gettid();
     while (!may_write)
-        ;
+        sched_yield();
     return write(ends[1], given, sizeof(given)) < 0 ? NULL : arg;
 }
 
