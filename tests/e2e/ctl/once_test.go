@@ -27,6 +27,7 @@ func TestAMemberThatStoresValuesOnceHasTheSameData(t *testing.T) {
 	})
 	ctlOf(t, first, "db", "defragment")
 	ctlOf(t, first, "put", "/b", value)
+	ctlOf(t, c.Nodes[1], "get", "/b") // it has applied that before it gets the flag
 	c.StopAll()
 	once = 1
 	c.StartAll()
