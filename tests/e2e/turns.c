@@ -36,8 +36,10 @@
 enum lock { BY_FLOCK, BY_FCNTL, BY_OFD, BESIDE, EXCLUSIVE, BY_RECORDS, LOCKS };
 static const char *const lock_names[LOCKS] = {"flock", "fcntl", "ofd", "beside", "exclusive", "records"};
 
+static const struct timespec moment = {.tv_nsec = 300000}; /* between two looks at a condition */
+
 struct model { /* shared by all */
-    atomic_int working, inside, record[RECORDS], failed;
+    atomic_int working, opening, inside, record[RECORDS], failed;
     atomic_ulong steps;
     unsigned long generation; /* the name has got another file */
     size_t size;
@@ -134,7 +136,6 @@ static void close_file(struct worker *w)
 
 static void lock(struct worker *w)
 {
-    const struct timespec moment = {.tv_nsec = 300000};
     int rc = 0;
 
     if (w->lock == EXCLUSIVE) {
@@ -466,6 +467,9 @@ static bool goes_on(const struct worker *w, const struct timespec *end)
 static void work(struct worker *w, const struct timespec *end, unsigned long turns)
 {
     open_file(w);
+    atomic_fetch_sub(&w->model->opening, 1);
+    while (atomic_load(&w->model->opening) > 0 && goes_on(w, end)) /* who has the lock may remove the name for a moment */
+        nanosleep(&moment, NULL);
     if (w->lock == BESIDE && (w->lock_fd = open(w->lock_path, O_RDWR | O_CREAT | O_CLOEXEC, 0644)) < 0)
         fail(w, "open the lock");
     for (unsigned long t = 0; (turns == 0 || t < turns) && goes_on(w, end); t++) {
@@ -583,6 +587,7 @@ int main(int argc, char **argv)
     for (int i = 2; i < argc; i++)
         make_name(&w, argv[1], argv[i]);
     atomic_store(&w.model->working, argc - 1);
+    atomic_store(&w.model->opening, argc - 1);
     clock_gettime(CLOCK_MONOTONIC, &end);
     end.tv_sec += (time_t)seconds;
     for (int i = 1; i < argc; i++) {
