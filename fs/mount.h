@@ -303,6 +303,7 @@ struct waiting {
     bool asked;          /* below .quorumfs: a barrier has been passed for it */
     bool took_revision;  /* of the answer: the command changed something, at that revision */
     uint64_t changes;    /* of the node's buffer: up to there it is to be committed */
+    uint64_t loses;      /* id of the file whose name the command removes, or gives to another; 0: none */
     struct {             /* create, mkdir, mknod, symlink */
         uint64_t ino;    /* 0: it has none yet */
         uint32_t mode, uid, gid;
@@ -314,8 +315,7 @@ struct waiting {
     } open;
     struct {
         unsigned flags;
-        uint64_t replaced; /* id of the node that had the name; 0: none */
-        bool committed;    /* the content, before the name changes */
+        bool committed;  /* the content, before the name changes */
     } rename;
     struct {
         struct stat attr;
@@ -367,6 +367,8 @@ void wait_go_on_all(struct list *from, int error);
 void wait_fail(struct waiting *w, int error);
 /* The parked own proposal that made a row, or NULL; with NULL and true: an own one already answered. */
 bool wait_is_own(struct mount *m, int64_t revision, uint64_t session, uint64_t sequence);
+/* Its proposal has taken effect: the answer says so, or its row was read before the answer has come. */
+bool wait_has_succeeded(const struct waiting *w);
 /* A number for a new node; -EAGAIN: w waits for more and goes on in then(). */
 int wait_ino(struct waiting *w, uint64_t *ret_ino);
 void wait_ask_inodes(struct mount *m);
@@ -502,6 +504,9 @@ void ops_told(struct mount *m, struct inode *dir, struct slice name, struct inod
 /* The end of a command that made w->name, a node numbered w->make.ino: replies to the caller. */
 void ops_made(struct waiting *w, int error);
 void ops_names_changed(struct mount *m, struct inode *dir); /* by a file that is not committed: the directory's times move */
+/* After each step to a new revision: files that unlink or rename of this mount has removed count as removed here at once. Until
+ * that request is answered they would be taken for another node's doing, and their close() would fail. */
+void ops_names_lost(struct mount *m);
 /* Mode and owner of a node that the request makes in dir. */
 void ops_owner(struct waiting *w, const struct inode *dir, mode_t mode);
 

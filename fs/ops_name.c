@@ -187,6 +187,19 @@ static void lost_name(struct mount *m, struct inode *i)
         commit_drop_buffer(i);
 }
 
+void ops_names_lost(struct mount *m)
+{
+    LIST_FOREACH(it, &m->parked) {
+        struct waiting *w = LIST_ITEM(it, struct waiting, all);
+        struct inode *i = w->loses != 0 && wait_has_succeeded(w) ? inode_find(&m->inodes, w->loses) : NULL;
+
+        if (i != NULL && inode_is_dead(&m->inodes, i)) {
+            w->loses = 0;
+            lost_name(m, i);
+        }
+    }
+}
+
 static void rmdir_go(struct waiting *w, int error);
 static void unlink_again(struct waiting *w, int error);
 
@@ -262,6 +275,7 @@ static void unlink_go(struct waiting *w, int error)
         w->cmd.kind = COMMAND_DELETE_RANGE;
         w->cmd.del.key = path;
     }
+    w->loses = w->node != NULL ? w->node->id : 0;
     w->then = removed;
     wait_propose(w);
 }
@@ -415,8 +429,8 @@ static void renamed(struct waiting *w, int error)
         return;
     }
 
-    if (error == 0 && w->rename.replaced != 0) { /* what was replaced */
-        struct inode *replaced = inode_find(&w->m->inodes, w->rename.replaced);
+    if (error == 0 && w->loses != 0) {
+        struct inode *replaced = inode_find(&w->m->inodes, w->loses);
 
         if (replaced != NULL && replaced != w->node && (fresh || inode_is_dead(&w->m->inodes, replaced)))
             lost_name(w->m, replaced);
@@ -551,7 +565,7 @@ static void rename_go(struct waiting *w, int error)
     }
     if (to.seen.node != NULL && commit_busy(w, to.seen.node, rename_go))
         return;
-    w->rename.replaced = to.seen.node != NULL && (w->rename.flags & RENAME_EXCHANGE) == 0 ? to.seen.node->id : 0;
+    w->loses = to.seen.node != NULL && (w->rename.flags & RENAME_EXCHANGE) == 0 ? to.seen.node->id : 0;
     rc = set_rename(w, &from, &to);
     if (rc < 0) {
         wait_fail(w, errno_of(rc));

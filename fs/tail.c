@@ -198,6 +198,7 @@ int tail_advance(struct mount *m)
     m->revision = store_read_revision(t.new);
     for (size_t i = 0; i < t.n_touched; i++)
         follow_name(m, &t.touched[i]);
+    ops_names_lost(m);
     if (compared)
         locks_compare(m);
     t.new = NULL;

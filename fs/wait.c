@@ -256,6 +256,11 @@ bool wait_is_own(struct mount *m, int64_t revision, uint64_t session, uint64_t s
     return true;
 }
 
+bool wait_has_succeeded(const struct waiting *w)
+{
+    return w->cmd.kind != 0 && (w->row_seen || (w->state == WAIT_ANSWERED && w->status == STATUS_OK));
+}
+
 /* ---- going on ---- */
 
 static bool may_be_election(const struct waiting *w, uint64_t now_ms)

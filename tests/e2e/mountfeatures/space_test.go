@@ -86,11 +86,16 @@ func TestRoomAndHoles(t *testing.T) {
 // mount starts another mount of a node, with options, without a supervisor; it ends with the test.
 func mount(t *testing.T, n *cluster.Node, options string) string {
 	t.Helper()
+	return mountAt(t, n.Socket(), options)
+}
+
+func mountAt(t *testing.T, socket, options string) string {
+	t.Helper()
 	dir := filepath.Join(cluster.TempDir(t), "mnt")
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	p := start(t, cluster.Program("quorumfs"), dir, "-o", "node="+n.Socket()+options)
+	p := start(t, cluster.Program("quorumfs"), dir, "-o", "node="+socket+options)
 	t.Cleanup(func() {
 		p.Process.Signal(syscall.SIGTERM)
 		p.Wait()
