@@ -208,7 +208,10 @@ void node_advance(struct node *n)
         commit_pump(n); /* behind whatever this turn sent anyway, and before the loop is kept busy */
         if (!n->failed)
             reads_ask(n);
-        more |= node_flush_pump(n);
+        if (node_flush_pump(n)) {
+            commit_pump(n); /* a follower's client does not wait for what is applied here */
+            more = true;
+        }
         more |= apply_pump(n);
         removal_pump(n);
         if (!n->failed)

@@ -31,6 +31,7 @@ struct sent {
     uint64_t to;
     uint8_t type;
     struct bytes payload;
+    int64_t revision; /* that the node had applied */
 };
 
 struct bench { /* a node on the bench */
@@ -112,7 +113,7 @@ static inline void send_frame(void *ctx, uint64_t to, uint8_t type, struct slice
     struct sent *s = &b->sent[b->n_sent++ % MAX_SENT];
 
     bytes_fini(&s->payload);
-    *s = (struct sent){.to = to, .type = type};
+    *s = (struct sent){.to = to, .type = type, .revision = b->revision};
     bytes_append(&s->payload, payload);
 }
 

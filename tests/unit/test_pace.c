@@ -265,6 +265,30 @@ static void entries_that_wait_are_applied_whenever_the_clock_ticks(void **state)
     bench_free(b);
 }
 
+static void a_follower_hears_of_its_commit_before_the_leader_applies_a_batch(void **state)
+{
+    struct bench *b = leader_of(3);
+    uint64_t sequence = 1;
+    size_t told = 0;
+    int64_t applied;
+
+    b->idle = true;
+    do {
+        forward_from(b, 3, sequence++);
+        has_all(b, 3);
+    } while (b->node->apply_due_ms == 0);
+    applied = b->revision;
+    b->now = b->node->apply_due_ms;
+    b->n_sent = 0;
+    forward_from(b, 3, sequence);
+    assert_true(b->revision > applied);
+    while (told < b->n_sent && (b->sent[told].type != PEER_COMMIT || b->sent[told].to != 3))
+        told++;
+    assert_true(told < b->n_sent);
+    assert_int_equal(b->sent[told].revision, applied);
+    bench_free(b);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -276,6 +300,7 @@ int main(void)
         cmocka_unit_test(all_followers_get_what_the_leaders_clients_write_at_once),
         cmocka_unit_test(of_five_members_all_get_everything_at_once),
         cmocka_unit_test(committed_entries_are_applied_at_once_when_somebody_waits),
+        cmocka_unit_test(a_follower_hears_of_its_commit_before_the_leader_applies_a_batch),
         cmocka_unit_test(entries_that_wait_are_sent_whenever_the_clock_ticks),
         cmocka_unit_test(entries_that_wait_are_applied_whenever_the_clock_ticks),
     };
