@@ -29,6 +29,8 @@ static void emit_file(struct wire_out *o, const struct file_op *op)
     if (size_attrs(&op->attrs) != 0)
         field_attrs(o, 8, &op->attrs);
     wire_int(o, 9, op->fence);
+    wire_uint(o, 10, op->dir_ino);
+    wire_uint(o, 11, op->dir_ino2);
 }
 WIRE_MESSAGE(file, const struct file_op *)
 
@@ -174,6 +176,12 @@ int body_file_decode(struct slice in, struct file_op *ret_op)
             break;
         case 9:
             op.fence = wire_get_int(&r, &f);
+            break;
+        case 10:
+            op.dir_ino = wire_get_uint(&r, &f);
+            break;
+        case 11:
+            op.dir_ino2 = wire_get_uint(&r, &f);
             break;
         }
     }

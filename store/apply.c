@@ -344,23 +344,46 @@ static int run_cluster_version(struct apply *a)
 /* What was written under locks counts only while they are held. */
 static int check_fence(struct apply *a, uint16_t *ret_status)
 {
-    bool is_file = a->cmd->kind >= COMMAND_FILE_WRITE && a->cmd->kind <= COMMAND_FILE_REMOVEXATTR;
     uint16_t status = STATUS_OK;
-    int rc = is_file && a->cmd->file.fence != 0 ? lease_check(a->snap, a->cmd->file.fence, &status) : 0;
+    int rc = a->cmd->file.fence != 0 ? lease_check(a->snap, a->cmd->file.fence, &status) : 0;
 
     if (rc == 0 && status != STATUS_OK)
         *ret_status = STATUS_FENCED;
     return rc;
 }
 
+/* A name is changed in the directory that its proposer has seen, not in one that has got that path since. */
+static int check_directory(struct apply *a, struct slice path, uint64_t expected_ino, uint16_t *ret_status)
+{
+    uint64_t ino = expected_ino; /* a path that is too long is refused for that */
+    int rc = expected_ino != 0 && path.len <= KEY_MAX_BYTES ? view_parent_ino(a->snap, path, &ino) : 0;
+
+    if (rc == 0 && ino != expected_ino)
+        *ret_status = STATUS_STALE;
+    return rc;
+}
+
+static int check_file_conditions(struct apply *a, uint16_t *ret_status)
+{
+    const struct file_op *op = &a->cmd->file;
+    int rc = check_fence(a, ret_status);
+
+    if (rc == 0 && *ret_status == STATUS_OK)
+        rc = check_directory(a, op->path, op->dir_ino, ret_status);
+    if (rc == 0 && *ret_status == STATUS_OK)
+        rc = check_directory(a, op->path2, op->dir_ino2, ret_status);
+    return rc;
+}
+
 static int run(struct apply *a, struct result *result)
 {
+    const bool is_file = a->cmd->kind >= COMMAND_FILE_WRITE && a->cmd->kind <= COMMAND_FILE_REMOVEXATTR;
     int rc = apply_check_caller(a, &result->status);
 
     if (rc == 0 && result->status == STATUS_OK)
         rc = apply_gate(a, &result->status);
-    if (rc == 0 && result->status == STATUS_OK)
-        rc = check_fence(a, &result->status);
+    if (rc == 0 && result->status == STATUS_OK && is_file)
+        rc = check_file_conditions(a, &result->status);
     if (rc < 0 || result->status != STATUS_OK)
         return rc;
     switch ((enum command_kind)a->cmd->kind) {

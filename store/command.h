@@ -229,10 +229,12 @@ enum file_flags {
  * different identity is STALE. A path is the key's bytes; a directory's has no trailing slash; a path's
  * parent must exist ("/" always does; an implicit directory is one) or the answer is NO_ENTRY, and
  * NOT_DIRECTORY if it is a file. Any of them with a fence is FENCED, and nothing else, unless that lease is there: a mount's
- * lock session, under whose locks the change was made. */
+ * lock session, under whose locks the change was made. Next, any of them is STALE if a directory is not the one that dir_ino or
+ * dir_ino2 names. */
 struct file_op {
     struct slice path, path2, value;
     uint64_t ino, ino2;
+    uint64_t dir_ino, dir_ino2; /* of the directories that path and path2 are to be in; 0: any */
     uint32_t flags; /* enum file_flags */
     int64_t expect_rev;
     int64_t fence; /* 0: none */

@@ -274,6 +274,8 @@ struct node_stat {
 /* Path "" or "/": the root, always a directory. *ret_stat has type NODE_NONE if there is nothing.
  * A path that is both a key and a directory is a directory with also_key. */
 int store_stat(struct store_read *r, struct slice path, struct node_stat *ret_stat);
+/* The identity of the directory that a path is in. 0: there is none, or it is a root, which cannot move. */
+int store_parent_ino(struct store_read *r, struct slice path, uint64_t *ret_ino);
 /* How many names the file with that number has: hard links. */
 int store_link_count(struct store_read *r, uint64_t ino, uint64_t *ret_count);
 /* Those names, the oldest first, of a file that has or had several. emit returns 1 to stop. */

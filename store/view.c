@@ -191,6 +191,21 @@ static int add_times(struct snap *p, const struct target *t, struct node_stat *s
     return rc == -ENOENT ? 0 : rc;
 }
 
+int view_parent_ino(struct snap *p, struct slice path, uint64_t *ret_ino)
+{
+    struct target parent = {0};
+    int rc = view_parent(path, &parent.path) ? view_load(p, parent.path, &parent) : 0;
+
+    if (rc == 0)
+        *ret_ino = parent.dir_ino;
+    return rc;
+}
+
+int store_parent_ino(struct store_read *r, struct slice path, uint64_t *ret_ino)
+{
+    return view_parent_ino(&r->snap, path, ret_ino);
+}
+
 int store_stat(struct store_read *r, struct slice path, struct node_stat *ret_stat)
 {
     struct target t;

@@ -43,5 +43,6 @@ int view_dir_row(struct snap *p, struct slice path, struct node *ret_node); /* -
 int view_has_below(struct snap *p, struct slice path);                      /* 1, 0 */
 int view_load(struct snap *p, struct slice path, struct target *ret_target);
 int view_is_dir(struct snap *p, struct slice path);                         /* 1, 0 */
+int view_parent_ino(struct snap *p, struct slice path, uint64_t *ret_ino);  /* as store_parent_ino() */
 
 #endif

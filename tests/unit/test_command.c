@@ -414,6 +414,18 @@ static void requests_past_the_limits_are_too_large(void **state)
     assert_int_equal(command_check(&file), STATUS_INVALID_REQUEST);
 }
 
+static void the_identity_of_a_directory_needs_version_0_3(void **state)
+{
+    struct command cmd = {.kind = COMMAND_FILE_RENAME, .file = {.path = str("/d/a"), .path2 = str("/e/b")}};
+
+    assert_int_equal(command_version(&cmd), 0);
+    cmd.file.dir_ino = 7;
+    assert_int_equal(command_version(&cmd), VERSION_0_3);
+    cmd.file.dir_ino = 0;
+    cmd.file.dir_ino2 = 7;
+    assert_int_equal(command_version(&cmd), VERSION_0_3);
+}
+
 static void parts_of_a_file_are_checked(void **state)
 {
     uint8_t parts[PART_HEADER_BYTES + 1];
@@ -732,6 +744,7 @@ int main(void)
         cmocka_unit_test(the_check_of_keys_agrees_with_trying_all_sides),
         cmocka_unit_test(attributes_and_locks_are_checked),
         cmocka_unit_test(leases_and_alarms_are_checked),
+        cmocka_unit_test(the_identity_of_a_directory_needs_version_0_3),
         cmocka_unit_test(later_kinds_say_which_version_they_need),
     };
 

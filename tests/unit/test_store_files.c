@@ -397,6 +397,35 @@ static void too_much_to_move_is_refused(void **state)
     fixture_end(&f);
 }
 
+static void a_name_is_changed_only_in_the_directory_that_was_meant(void **state)
+{
+    struct fixture fixture, *f = &fixture;
+    struct store_read *r;
+    uint64_t meant, other, root = 1;
+
+    fixture_begin(f);
+    assert_int_equal(STATUS_OK, file(f, COMMAND_FILE_MKDIR, (struct file_op){.path = S("/d")}).status);
+    assert_int_equal(STATUS_OK, write_file(f, "/f", "x").status);
+    assert_int_equal(0, store_read_begin(f->store, &r));
+    assert_int_equal(0, store_parent_ino(r, S("/d/new"), &meant));
+    assert_int_equal(0, store_parent_ino(r, S("/f"), &root));
+    store_read_end(r);
+    assert_int_equal(meant, stat_of(f, "/d").ino);
+    assert_int_equal(root, 0);
+    assert_int_equal(STATUS_OK, file(f, COMMAND_FILE_RENAME, (struct file_op){.path = S("/d"), .path2 = S("/moved")}).status);
+    assert_int_equal(STATUS_STALE, file(f, COMMAND_FILE_MKDIR, (struct file_op){.path = S("/d/new"), .dir_ino = meant}).status);
+    assert_int_equal(STATUS_OK, file(f, COMMAND_FILE_MKDIR, (struct file_op){.path = S("/d")}).status);
+    other = stat_of(f, "/d").ino;
+    assert_int_equal(STATUS_STALE, file(f, COMMAND_FILE_MKDIR, (struct file_op){.path = S("/d/new"), .dir_ino = meant}).status);
+    assert_int_equal(STATUS_STALE,
+                     file(f, COMMAND_FILE_RENAME, (struct file_op){.path = S("/f"), .path2 = S("/d/new"), .dir_ino2 = meant}).status);
+    assert_int_equal(NODE_NONE, stat_of(f, "/d/new").type);
+    assert_int_equal(STATUS_OK, file(f, COMMAND_FILE_MKDIR, (struct file_op){.path = S("/moved/new"), .dir_ino = meant}).status);
+    assert_int_equal(STATUS_OK,
+                     file(f, COMMAND_FILE_RENAME, (struct file_op){.path = S("/f"), .path2 = S("/d/new"), .dir_ino2 = other}).status);
+    fixture_end(f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -408,6 +437,7 @@ int main(void)
         cmocka_unit_test(rename_moves_a_file),
         cmocka_unit_test(rename_moves_a_directory),
         cmocka_unit_test(exchange_changes_each_key_once),
+        cmocka_unit_test(a_name_is_changed_only_in_the_directory_that_was_meant),
         cmocka_unit_test(too_much_to_move_is_refused),
     };
 
