@@ -69,6 +69,7 @@ struct buffer {
     bool overtaken;          /* another node has committed the file since that */
     bool never_parts;        /* the cluster has refused what was written without the rest */
     uint64_t overtaken_ms;   /* since then each commit found another one before it; 0: none did */
+    unsigned misplaced;      /* commits in a row that did not find the file (misplaced.h) */
     uint64_t changes;   /* counts up, so that a commit knows whether more was written meanwhile */
     uint64_t committed; /* the changes up to there */
     int64_t mtime_ns;  /* shown before the commit */

@@ -4,6 +4,7 @@
 
 #include "base/parts.h"
 #include "fs/ahead.h"
+#include "fs/misplaced.h"
 
 #define SWEEP_MS 5000
 #define APPEND_BEHIND_MIN_BYTES 65536 /* a shorter file is read at once */
@@ -481,6 +482,13 @@ static bool is_in_doubt(const struct waiting *c, int error)
     return error != 0 && c->doubt.sequence != 0 && (c->cmd.kind == COMMAND_FILE_WRITE || c->cmd.kind == COMMAND_FILE_APPEND);
 }
 
+/* The file has a name, though the command did not find it or its directory. That may have moved back since. */
+static bool is_misplaced(struct waiting *c, struct buffer *b, int error)
+{
+    return c->cmd.kind != COMMAND_PUT && !inode_is_dead(&c->m->inodes, c->node) &&
+           (error != ESTALE || c->node->expect_rev == 0) && misplaced_tries_again(c, error, &b->misplaced);
+}
+
 static void commit_done(struct waiting *c, int error)
 {
     struct buffer *b = c->node->buffer;
@@ -508,6 +516,8 @@ static void commit_done(struct waiting *c, int error)
     }
     if (error == ESTALE && b != NULL && c->commit.builds_on != 0 && !inode_is_dead(&c->m->inodes, c->node))
         read_and_try_again(c, b);
+    else if (b != NULL && is_misplaced(c, b, error))
+        relaunch(c);
     else
         ended(c, error);
 }
@@ -523,6 +533,8 @@ static void ended(struct waiting *c, int error)
     if (error == 0) {
         i->own_rev = c->revision;
         i->fresh = false;
+        if (b != NULL)
+            b->misplaced = 0;
         if (c->cmd.kind != COMMAND_PUT && c->result_ino != 0 && !inode_is_dead(&m->inodes, i))
             inode_renumber(&m->inodes, i, c->result_ino);
         if (b != NULL && b->changes == c->changes) {

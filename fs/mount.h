@@ -308,6 +308,7 @@ struct waiting {
         uint64_t ino;    /* 0: it has none yet */
         uint32_t mode, uid, gid;
         bool closed;     /* by mknod: nobody gets a handle */
+        wait_then go;    /* makes the command */
     } make;
     struct {
         bool held;       /* a dead node, by somebody who has it and did not come to it by a name */

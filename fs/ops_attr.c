@@ -3,6 +3,7 @@
 
 #include "base/node_time.h"
 #include "fs/acl.h"
+#include "fs/misplaced.h"
 #include "fs/mount.h"
 #include "fs/times.h"
 
@@ -137,7 +138,7 @@ static int truncate_buffer(struct mount *m, fuse_req_t req, struct inode *i, uin
     return rc;
 }
 
-static void attrs_go(struct waiting *w, int error);
+static void attrs_go(struct waiting *w);
 
 /* A node that has lost its name meanwhile has been changed all the same, as on a local disk; one that was moved is
  * found again. */
@@ -145,29 +146,27 @@ static void attrs_answered(struct waiting *w, int error)
 {
     if (error == 0 && (w->setattr.to_set & FUSE_SET_ATTR_SIZE) != 0)
         w->node->own_rev = w->revision; /* readers move on to it */
-    if ((error != ESTALE && error != ENOENT) || w->tries >= STALE_TRIES || client_now_ms() >= w->deadline_ms) {
+    if (misplaced_follows(w, error))
+        attrs_go(w);
+    else
         reply_attr(w, error);
-        return;
-    }
-    w->tries++;
-    w->then = attrs_go;
-    wait_newest(w);
 }
 
 /* Changes what w->setattr.to_set says of a node that nobody is writing. */
-static void attrs_go(struct waiting *w, int error)
+static void attrs_go(struct waiting *w)
 {
     struct mount *m = w->m;
     struct inode *i = w->node;
     struct name_place p;
     struct attrs a = {0};
-    int rc = -error;
+    int rc;
 
-    if (rc < 0 || inode_is_dead(&m->inodes, i)) {
-        reply_attr(w, error);
+    set_attrs(&w->setattr.attr, w->setattr.to_set, &a);
+    if (inode_is_dead(&m->inodes, i)) {
+        change_dead(i, &a);
+        reply_attr(w, 0);
         return;
     }
-    set_attrs(&w->setattr.attr, w->setattr.to_set, &a);
     name_place_init(&p);
     rc = view_place(m, i, &p);
     if (rc == 0 && p.kind == NAME_NODE) {
@@ -207,7 +206,7 @@ static void propose_attrs(struct mount *m, fuse_req_t req, struct inode *i, cons
     inode_hold(i);
     w->setattr.attr = *attr;
     w->setattr.to_set = to_set;
-    attrs_go(w, 0);
+    attrs_go(w);
 }
 
 void ops_setattr(fuse_req_t req, fuse_ino_t id, struct stat *attr, int to_set, struct fuse_file_info *fi)

@@ -489,6 +489,7 @@ static int create_exclusive(struct waiting *w)
     f->flags = FILE_CREATE | FILE_EXCLUSIVE;
     f->attrs = (struct attrs){.has = ATTR_MODE | ATTR_UID | ATTR_GID | ATTR_INO, .mode = S_IFREG | (w->make.mode & 07777),
                               .uid = w->make.uid, .gid = w->make.gid, .ino = w->make.ino};
+    w->make.go = create_go;
     w->then = ops_made;
     behind_first(w, NULL, NULL);
     wait_propose(w);

@@ -3,19 +3,28 @@
  * follow another mount's changes. */
 #include <errno.h>
 
+#include "fs/misplaced.h"
 #include "fs/mount.h"
+
+static void link_go(struct waiting *w, int error);
 
 static void linked(struct waiting *w, int error)
 {
     struct mount *m = w->m;
-    struct inode *file = w->node, *i = NULL;
+    struct inode *file, *i = NULL;
     struct stat st;
     struct view v;
 
+    /* Of a file without a name the error stands: after ESTALE the kernel comes again, with what has the name now. */
+    if (misplaced_follows(w, error) && !inode_is_dead(&m->inodes, w->node)) {
+        link_go(w, 0);
+        return;
+    }
     if (error != 0) {
         wait_fail(w, error);
         return;
     }
+    file = w->node;
     cached_end(m, file); /* it has one name more */
     if (view_name(m, w->dir, w->name, &v) == 0 && v.seen.type == file->type && v.seen.ino == w->result_ino)
         i = nodes_get(m, w->dir, w->name, &v.seen);

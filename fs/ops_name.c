@@ -4,6 +4,7 @@
 #include <linux/fs.h>
 
 #include "fs/acl.h"
+#include "fs/misplaced.h"
 #include "fs/mount.h"
 
 /* ---- what they share ---- */
@@ -56,18 +57,19 @@ static int check_makable(enum name_kind kind, struct slice path)
     return kind == NAME_NODE && path.len != 0 && path.data[path.len - 1] != '/' ? 0 : -EINVAL;
 }
 
-/* The name was another's when the command arrived. On a local disk the call would act on what has the name by then, so it is
- * done again with what this is; the kernel tries once by itself, which is not enough where many change one name. True: later. */
+/* The name was another's when the command arrived, or its directory had moved. On a local disk the call would act on what has the
+ * name by then, so it is done again with what this is; the kernel tries once by itself, which is not enough where many change one
+ * name. True: go() has taken over. */
 static bool try_again(struct waiting *w, int error, wait_then go)
 {
-    if (error != ESTALE || w->tries >= STALE_TRIES || client_now_ms() >= w->deadline_ms)
+    if (!misplaced_tries_again(w, error, &w->tries))
         return false;
-    w->tries++;
     if (w->node != NULL)
         inode_release(&w->m->inodes, w->node);
     w->node = NULL;
+    w->loses = 0;
     w->then = go;
-    wait_newest(w);
+    go(w, 0);
     return true;
 }
 
@@ -81,7 +83,7 @@ void ops_made(struct waiting *w, int error)
     struct stat st;
     struct view v;
 
-    if (error == 0 && behind_wait(w, ops_made))
+    if ((error == 0 && behind_wait(w, ops_made)) || try_again(w, error, w->make.go))
         return;
     if (error != 0) { /* the cluster says which kind of thing is there, where it is not to be anything */
         wait_fail(w, error == EISDIR ? EEXIST : error);
@@ -112,6 +114,8 @@ static void make_go(struct waiting *w, int error)
     enum name_kind kind;
     int rc = -error;
 
+    if (rc == 0 && inode_is_dead(&w->m->inodes, w->dir))
+        rc = -ENOENT;
     if (rc == 0 && (root_wait(w) || (w->make.ino == 0 && wait_ino(w, &w->make.ino) < 0)))
         return;
     if (rc == 0)
@@ -125,6 +129,7 @@ static void make_go(struct waiting *w, int error)
     w->cmd.kind = S_ISDIR(w->make.mode) ? COMMAND_FILE_MKDIR : COMMAND_FILE_SYMLINK;
     f->attrs = (struct attrs){.has = ATTR_MODE | ATTR_UID | ATTR_GID | ATTR_INO, .mode = w->make.mode, .uid = w->make.uid,
                               .gid = w->make.gid, .ino = w->make.ino};
+    w->make.go = make_go;
     w->then = ops_made;
     behind_first(w, NULL, NULL);
     wait_propose(w);
@@ -412,7 +417,7 @@ static void renamed(struct waiting *w, int error)
     bool fresh = (w->cmd.file.flags & FILE_WITH_VALUE) != 0;
     struct inode *i = w->node;
 
-    if (error == ESTALE) {
+    if (error == ESTALE || error == ENOENT) {
         inode_hold(i); /* who waits for what would have been a commit looks anew, and so does this */
         if (fresh) {
             i->committing = false;
@@ -476,7 +481,7 @@ static int set_rename(struct waiting *w, const struct view *from, const struct v
     if (rc < 0)
         return rc;
     w->cmd.kind = COMMAND_FILE_RENAME;
-    f->flags = 0;
+    *f = (struct file_op){.path = f->path, .path2 = f->path2};
     f->ino = from->seen.ino;
     f->ino2 = to->seen.node != NULL && to->seen.node->fresh ? 0 : to->seen.ino;
     if (w->rename.flags & RENAME_NOREPLACE)
@@ -531,7 +536,7 @@ static void rename_go(struct waiting *w, int error)
     if (rc == 0)
         rc = view_name(m, w->dir2, w->name2, &to);
     if (rc == 0)
-        rc = check_rename(w, &from, &to);
+        rc = inode_is_dead(&m->inodes, w->dir2) ? -ENOENT : check_rename(w, &from, &to);
     if (rc != 0) {
         wait_fail(w, rc < 0 ? errno_of(rc) : 0);
         return;

@@ -75,7 +75,7 @@ static void next_level(struct waiting *r, int error)
 static void level_made(struct waiting *r, int error)
 {
     r->then = next_level;
-    next_level(r, error == EEXIST ? 0 : error); /* somebody else has made it */
+    next_level(r, error == EEXIST || error == ESTALE ? 0 : error); /* somebody else has made it, or the one above it */
 }
 
 bool root_wait(struct waiting *w)

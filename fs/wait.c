@@ -13,6 +13,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "fs/misplaced.h"
 #include "fs/mount.h"
 
 static void end_sending(struct waiting *w)
@@ -234,6 +235,7 @@ void wait_barrier(struct waiting *w)
 
 void wait_propose(struct waiting *w)
 {
+    misplaced_guard(w->m, &w->cmd);
     w->row_seen = false;
     ask(w);
 }
@@ -415,7 +417,7 @@ void wait_settle(struct mount *m)
     LIST_FOREACH(it, &m->answered) {
         const struct waiting *w = LIST_ITEM(it, struct waiting, link);
 
-        behind = behind || (w->status == STATUS_OK && w->revision > m->revision);
+        behind = behind || w->revision > m->revision; /* also of a refusal: who tries again must know what it met */
     }
     if (behind)
         tail_advance(m);

@@ -10,6 +10,7 @@
 #include "base/acl.h"
 #include "fs/acl.h"
 #include "fs/caller.h"
+#include "fs/misplaced.h"
 #include "fs/mount.h"
 
 #define OWN_PREFIX "user.quorumfs."
@@ -210,9 +211,15 @@ void ops_listxattr(fuse_req_t req, fuse_ino_t id, size_t size)
 
 /* ---- writing ---- */
 
+static void change_go(struct waiting *w, int error);
+
 static void done(struct waiting *w, int error)
 {
-    if (w->xattr.written != 0 && (error == 0 || error == ENODATA))
+    if (misplaced_follows(w, error)) {
+        change_go(w, 0);
+        return;
+    }
+    if (w->xattr.written != 0 && (error == 0 || error == ENODATA || inode_is_dead(&w->m->inodes, w->node)))
         fuse_reply_write(w->req, w->xattr.written);
     else
         fuse_reply_err(w->req, error);
@@ -248,7 +255,7 @@ static void change_go(struct waiting *w, int error)
         rc = arena_copy(&w->arena, bytes_slice(&p.key), &w->cmd.file.path);
     name_place_fini(&p);
     if (rc < 0) {
-        wait_fail(w, errno_of(rc));
+        done(w, errno_of(rc));
         return;
     }
     w->cmd.kind = w->xattr.removes ? COMMAND_FILE_REMOVEXATTR : COMMAND_FILE_SETXATTR;

@@ -4,54 +4,13 @@ import (
 	"bytes"
 	"fmt"
 	"io"
-	"net"
 	"os"
-	"path/filepath"
 	"runtime"
-	"sync"
 	"syscall"
 	"testing"
 
 	"quorumfs.test/e2e/cluster"
 )
-
-// gate passes on what is written to it, unless it is locked.
-type gate struct {
-	sync.Mutex
-	to io.Writer
-}
-
-func (g *gate) Write(p []byte) (int, error) {
-	g.Lock()
-	defer g.Unlock()
-	return g.to.Write(p)
-}
-
-// mountBehindGate makes a mount to which the node's answers come through the gate.
-func mountBehindGate(t *testing.T, n *cluster.Node, options string) (string, *gate) {
-	t.Helper()
-	socket, g := filepath.Join(cluster.TempDir(t), "gate.sock"), &gate{}
-	l, err := net.Listen("unix", socket)
-	if err != nil {
-		t.Fatal(err)
-	}
-	node, err := net.Dial("unix", n.Socket())
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { l.Close(); node.Close() })
-	go func() {
-		front, err := l.Accept()
-		if err != nil {
-			return
-		}
-		defer front.Close()
-		g.to = front
-		go io.Copy(node, front)
-		io.Copy(g, node)
-	}()
-	return mountAt(t, socket, options), g
-}
 
 // closeOrBlock returns when close(2) has ended, or waits for a lock of the kernel, as older ones make it do during a removal.
 func closeOrBlock(t *testing.T, f *os.File) chan error {
@@ -83,14 +42,13 @@ func TestAFileThatIsBeingRemovedHereClosesWithoutError(t *testing.T) {
 	for _, options := range []string{"commit=close", "commit=fsync"} {
 		for name, remove := range ways {
 			t.Run(options+"/"+name, func(t *testing.T) {
-				dir, answers := mountBehindGate(t, n, ",timeout=300,"+options)
+				dir, _, answers := mountBehindGates(t, n, ","+options)
 				shell(t, dir, "echo old > f; echo other > other; sync f other")
 				writer, reader := open(t, dir+"/f"), open(t, dir+"/f")
 				if _, err := writer.WriteAt([]byte("new"), 0); err != nil {
 					t.Fatal(err)
 				}
-				answers.Lock()
-				letThrough := sync.OnceFunc(answers.Unlock)
+				letThrough := answers.shut()
 				defer letThrough()
 				removed := make(chan error, 1)
 				go func() { removed <- remove(dir) }()
