@@ -11,7 +11,7 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-#define ASLEEP_LOOKS 1000 /* at a writer that still runs, with a pause between them */
+#define ASLEEP_LOOKS 1000 /* at a thread that still runs, with a pause between them */
 #define ASLEEP_PAUSE_US 100
 
 enum capability { OVERRIDE = 1, FSETID = 4, ADMIN = 21 }; /* CAP_DAC_OVERRIDE, CAP_FSETID, CAP_SYS_ADMIN */
@@ -181,6 +181,27 @@ char *caller_uncut(pid_t thread, uint64_t at, const char *data, size_t size)
     return NULL;
 }
 
+/* Calls whose last name has to be free. */
+static bool needs_free_name(long number)
+{
+    switch (number) {
+#ifdef SYS_open
+    case SYS_mkdir:
+    case SYS_mknod:
+    case SYS_symlink:
+    case SYS_link:
+#endif
+    case SYS_mkdirat:
+    case SYS_mknodat:
+    case SYS_symlinkat:
+    case SYS_linkat:
+    case SYS_bind:
+        return true;
+    default:
+        return false;
+    }
+}
+
 bool caller_makes_name(pid_t thread)
 {
     struct system_call call;
@@ -192,25 +213,23 @@ bool caller_makes_name(pid_t thread)
     case SYS_open:
         return (call.args[1] & O_CREAT) != 0;
     case SYS_creat:
-    case SYS_mkdir:
-    case SYS_mknod:
-    case SYS_symlink:
-    case SYS_link:
     case SYS_rename:
 #endif
 #ifdef SYS_renameat
     case SYS_renameat:
 #endif
-    case SYS_mkdirat:
-    case SYS_mknodat:
-    case SYS_symlinkat:
-    case SYS_linkat:
     case SYS_renameat2:
-    case SYS_bind:
         return true;
     case SYS_openat:
         return (call.args[2] & O_CREAT) != 0;
     default:
-        return false;
+        return needs_free_name(call.number);
     }
+}
+
+bool caller_looks_again(pid_t thread)
+{
+    struct system_call call;
+
+    return read_call(thread, ASLEEP_LOOKS, &call) && !needs_free_name(call.number);
 }

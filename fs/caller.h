@@ -49,5 +49,8 @@ size_t caller_bytes(pid_t thread, unsigned long long address, char *ret_bytes, s
 char *caller_uncut(pid_t thread, uint64_t at, const char *data, size_t size);
 /* Whether the system call that the thread is in makes a name: the kernel looks for it first, and does not say what for. */
 bool caller_makes_name(pid_t thread);
+/* Whether the kernel resolves the path of the thread's system call again if a lookup fails with ESTALE. It does not for the last
+ * name of mkdir(2) and its like. False also if the call is not known. Waits a moment for the thread to sleep. */
+bool caller_looks_again(pid_t thread);
 
 #endif

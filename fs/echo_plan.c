@@ -466,10 +466,11 @@ static bool next_command(struct mount *m, uint64_t now_ms)
     return next_name(m, now_ms);
 }
 
-/* The helper gets no command before: a program is being started, or reads under a new lock. */
+/* The helper gets no command before: a program is being started, reads under a new lock, or resolves a path again. */
 static uint64_t pause_until_ms(const struct mount *m)
 {
-    const uint64_t until_ms = starting_until_ms(m);
+    const uint64_t started_ms = starting_until_ms(m);
+    const uint64_t until_ms = started_ms > m->walk_pause.until_ms ? started_ms : m->walk_pause.until_ms;
 
     return until_ms > m->locks.reads_by_ms ? until_ms : m->locks.reads_by_ms;
 }

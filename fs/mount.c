@@ -14,6 +14,7 @@
 
 #include "fs/read_only.h"
 #include "fs/ready.h"
+#include "fs/walk.h"
 
 #define RENEW_MS 1000       /* an idle mount lets go of its snapshot, whose pages could not be used again; no later than a
                              * compaction begins to free some (NODE_REMOVAL_HOLD_PHYSICAL_MS) */
@@ -310,6 +311,7 @@ void mount_close(struct mount *m)
     locks_fini(m);
     inode_table_fini(&m->inodes);
     virtual_fini(m);
+    walk_fini(m);
     rights_fini(&m->rights);
     store_read_end(m->read);
     if (m->store != NULL)

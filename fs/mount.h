@@ -37,6 +37,10 @@
 #define STALE_TRIES 32               /* of one change of a name that others keep changing */
 #define STALE_OPENS 64               /* remembered at once; past it the kernel's second try may meet the same */
 #define STALE_AGAIN_MS 1000          /* within which it comes */
+#define WALKS 512                    /* threads whose lookups are remembered at once */
+#define WALK_STEPS 32                /* lookups of each, the last ones */
+#define WALK_PAUSE_MS 10000          /* after which the next request of a thread is taken for another call */
+#define WALK_REPEAT_MS 20            /* for which events wait at most while a path is resolved again */
 #define INTERRUPT_AFTER_MS 1000      /* a wait this long answers EINTR when its caller gets a signal */
 #define REQUESTS_PER_TURN 64         /* of the kernel, before the other descriptors get their turn */
 #define DIRECTORY_MAX_NAMES 4000000  /* in one listing; E2BIG past it */
@@ -53,6 +57,7 @@
 
 struct mount;
 struct waiting;
+struct walk;
 
 /* What users see of a node, from the store at one revision, with this mount's defaults filled in. */
 struct view {
@@ -146,6 +151,12 @@ struct mount {
     struct stale_open stale[STALE_OPENS]; /* open() calls that the kernel is doing again; a ring */
     size_t next_stale;
     uint64_t stale_until_ms;  /* there may be one; 0: none */
+
+    struct walk *walks[WALKS]; /* by thread (walk.h) */
+    struct {
+        uint64_t since_ms, until_ms;
+        uint64_t echoes;      /* before it */
+    } walk_pause;             /* of the helper, while the kernel resolves a path again */
 
     struct list starting;     /* struct waiting: opens of programs that the helper has open for writing */
     struct {
@@ -285,6 +296,7 @@ struct waiting {
     bool on_commit;      /* for the end of a commit of its node */
     uint64_t after;      /* what was closed before this request: that number; 0: not looked at */
     bool for_write;      /* no leader means EROFS, soon */
+    bool optional;       /* a barrier that is not waited for without a leader */
     bool row_seen;       /* its row was read from the log: it has succeeded, whatever becomes of the answer */
     uint16_t status;
     struct client_number doubt;   /* of a proposal whose answer did not come: it may still take effect */
@@ -297,10 +309,11 @@ struct waiting {
     struct inode *node, *dir, *dir2; /* held */
     struct slice name, name2;        /* in arena */
     struct fuse_file_info fi;
+    struct walk *walk;   /* in arena: how its caller has come to the nodes; NULL: not known */
     size_t sending_bytes; /* of its content, that are under way */
     unsigned refusals;   /* since the cluster had too much to do */
     unsigned tries;      /* of a change whose names were others' when it arrived */
-    bool asked;          /* below .quorumfs: a barrier has been passed for it */
+    bool asked;          /* a barrier has been passed for it: below .quorumfs, or before ENOTEMPTY */
     bool took_revision;  /* of the answer: the command changed something, at that revision */
     uint64_t changes;    /* of the node's buffer: up to there it is to be committed */
     uint64_t loses;      /* id of the file whose name the command removes, or gives to another; 0: none */
@@ -473,6 +486,8 @@ bool ops_is_echo(struct mount *m, fuse_req_t req);
 struct inode *ops_inode(struct mount *m, fuse_ino_t id);
 /* The node that a request is about: users mean the file, the helper means what had that name. */
 struct inode *ops_meant(struct mount *m, fuse_req_t req, fuse_ino_t id);
+/* Nobody has the node open here, so a request about it comes from a system call with a path. */
+bool ops_is_by_path(const struct inode *i);
 void ops_init(void *userdata, struct fuse_conn_info *conn);
 /* What the helper is told of a node: what watchers believe, also where it has lost its name for users. Returns cached_for(). */
 double ops_echo_stat(struct mount *m, struct inode *i, struct stat *ret_stat);

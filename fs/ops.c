@@ -8,6 +8,7 @@
 #include "fs/maker.h"
 #include "fs/mount.h"
 #include "fs/named.h"
+#include "fs/walk.h"
 
 bool ops_is_echo(struct mount *m, fuse_req_t req)
 {
@@ -24,6 +25,11 @@ struct inode *ops_meant(struct mount *m, fuse_req_t req, fuse_ino_t id)
     struct inode *i = inode_find(&m->inodes, id);
 
     return ops_is_echo(m, req) ? i : heir_of(m, i);
+}
+
+bool ops_is_by_path(const struct inode *i)
+{
+    return i->n_handles == 0 && i->n_listings == 0 && i->type != S_IFIFO; /* the kernel opens a FIFO by itself */
 }
 
 static void set_entry(struct inode *i, const struct stat *attr, double keep_s, struct fuse_entry_param *e)
@@ -205,7 +211,9 @@ void ops_owner(struct waiting *w, const struct inode *dir, mode_t mode)
 
 /* ---- lookup ---- */
 
-static void reply_name(struct mount *m, fuse_req_t req, struct inode *dir, struct slice name, const struct view *v)
+/* confirmed: after a barrier. */
+static void reply_name(struct mount *m, fuse_req_t req, struct inode *dir, struct slice name, const struct view *v,
+                       bool confirmed)
 {
     struct inode *i = nodes_get(m, dir, name, &v->seen);
     struct fuse_entry_param e;
@@ -217,6 +225,7 @@ static void reply_name(struct mount *m, fuse_req_t req, struct inode *dir, struc
     }
     named_looked_up(m, req, i);
     stale_looked_up(m, req, name, i);
+    walk_looked_up(m, req, i, confirmed);
     rc = ops_name_entry(m, i, v, &e);
     if (rc < 0)
         fuse_reply_err(req, errno_of(rc));
@@ -238,6 +247,20 @@ static int absent(const struct mount *m, const struct inode *dir, struct slice n
     return rc;
 }
 
+/* The name may be there in the directory that the path leads to by now. */
+static void reply_absent(struct waiting *w, bool confirmed)
+{
+    struct mount *m = w->m;
+
+    walk_looked_up(m, w->req, NULL, confirmed);
+    if (confirmed && walk_is_outdated(m, w->req, w->dir) && caller_looks_again(fuse_req_ctx(w->req)->pid)) {
+        walk_refuse(m, w->req);
+        wait_free(w);
+    } else {
+        wait_fail(w, errno_of(absent(m, w->dir, w->name)));
+    }
+}
+
 /* After the barrier: what is not there now was not there when it was asked for. */
 static void lookup_again(struct waiting *w, int error)
 {
@@ -245,12 +268,14 @@ static void lookup_again(struct waiting *w, int error)
     struct view v;
     int rc = error != 0 ? -error : view_name(m, w->dir, w->name, &v);
 
-    if (rc < 0 || v.seen.type == 0) {
-        wait_fail(w, errno_of(rc < 0 ? rc : absent(m, w->dir, w->name)));
-        return;
+    if (rc < 0) {
+        wait_fail(w, errno_of(rc));
+    } else if (v.seen.type == 0) {
+        reply_absent(w, true);
+    } else {
+        reply_name(m, w->req, w->dir, w->name, &v, true);
+        wait_free(w);
     }
-    reply_name(m, w->req, w->dir, w->name, &v);
-    wait_free(w);
 }
 
 void ops_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
@@ -276,10 +301,10 @@ void ops_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
         return;
     }
     if (v.seen.type != 0 && !stale_looks_again(m, req, slice_from_str(name))) {
-        reply_name(m, req, dir, slice_from_str(name), &v);
+        reply_name(m, req, dir, slice_from_str(name), &v, false);
         return;
     }
-    if (inode_is_dead(&m->inodes, dir)) {
+    if (inode_is_dead(&m->inodes, dir) && !walk_is_outdated(m, req, dir)) {
         fuse_reply_err(req, ENOENT);
         return;
     }
@@ -295,7 +320,7 @@ void ops_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
     else if (commit_possible(m) == EROFS && caller_makes_name(fuse_req_ctx(req)->pid))
         wait_fail(w, EROFS); /* so mkdir(2) says at once why not, not after the wait for what has the name */
     else if (!m->opt.local_reads && maker_of(fuse_req_ctx(req)->pid, dir->name, w->name))
-        lookup_again(w, 0); /* the cluster is asked when the name is made */
+        reply_absent(w, false); /* the cluster is asked when the name is made */
     else
         wait_barrier(w);
 }
@@ -379,9 +404,13 @@ void ops_readlink(fuse_req_t req, fuse_ino_t id)
     if (rc == 0) {
         memcpy(text, target.data, target.len);
         text[target.len] = 0;
+        walk_read_link(m, req, i);
         fuse_reply_readlink(req, text);
+    } else if (rc == -ENOENT || rc == -ESTALE) {
+        walk_repeats(m, req);
+        fuse_reply_err(req, ESTALE);
     } else {
-        fuse_reply_err(req, rc == -ENOENT ? ESTALE : errno_of(rc));
+        fuse_reply_err(req, errno_of(rc));
     }
     name_place_fini(&p);
     arena_fini(&arena);

@@ -6,6 +6,7 @@
 #include "fs/misplaced.h"
 #include "fs/mount.h"
 #include "fs/times.h"
+#include "fs/walk.h"
 
 /* The kernel takes the mtime of this answer without a look at its pages of the file, which by their mtime may be older: were
  * it the right one, it would never throw them out. It is off by a nanosecond, and not to be kept, so the next question has the
@@ -138,7 +139,7 @@ static int truncate_buffer(struct mount *m, fuse_req_t req, struct inode *i, uin
     return rc;
 }
 
-static void attrs_go(struct waiting *w);
+static void attrs_go(struct waiting *w, int error);
 
 /* A node that has lost its name meanwhile has been changed all the same, as on a local disk; one that was moved is
  * found again. */
@@ -146,14 +147,16 @@ static void attrs_answered(struct waiting *w, int error)
 {
     if (error == 0 && (w->setattr.to_set & FUSE_SET_ATTR_SIZE) != 0)
         w->node->own_rev = w->revision; /* readers move on to it */
+    if (walk_explains(w, error))
+        return;
     if (misplaced_follows(w, error))
-        attrs_go(w);
+        attrs_go(w, 0);
     else
         reply_attr(w, error);
 }
 
 /* Changes what w->setattr.to_set says of a node that nobody is writing. */
-static void attrs_go(struct waiting *w)
+static void attrs_go(struct waiting *w, int error)
 {
     struct mount *m = w->m;
     struct inode *i = w->node;
@@ -161,6 +164,8 @@ static void attrs_go(struct waiting *w)
     struct attrs a = {0};
     int rc;
 
+    if (walk_holds_up(w, i, attrs_go))
+        return;
     set_attrs(&w->setattr.attr, w->setattr.to_set, &a);
     if (inode_is_dead(&m->inodes, i)) {
         change_dead(i, &a);
@@ -206,7 +211,9 @@ static void propose_attrs(struct mount *m, fuse_req_t req, struct inode *i, cons
     inode_hold(i);
     w->setattr.attr = *attr;
     w->setattr.to_set = to_set;
-    attrs_go(w);
+    if (ops_is_by_path(i))
+        walk_end(w, false);
+    attrs_go(w, 0);
 }
 
 void ops_setattr(fuse_req_t req, fuse_ino_t id, struct stat *attr, int to_set, struct fuse_file_info *fi)
@@ -227,6 +234,8 @@ void ops_setattr(fuse_req_t req, fuse_ino_t id, struct stat *attr, int to_set, s
         reply_setattr(req, &st);
         return;
     }
+    if (ops_is_by_path(i) && walk_refuses(m, req, ops_inode(m, id)))
+        return;
     if ((to_set & FUSE_SET_ATTR_SIZE) != 0 && (uint64_t)attr->st_size > m->opt.max_file_bytes)
         rc = -EFBIG;
     to_set = without_access(m, i, to_set);

@@ -1,10 +1,11 @@
 /* Directories: the names are taken at the first READDIR; an offset is an index into them. Who only opens one (df, flock,
- * openat) waits for nobody. */
+ * openat) needs no quorum. */
 #include <errno.h>
 #include <stdlib.h>
 
 #include "fs/mount.h"
 #include "fs/named.h"
+#include "fs/walk.h"
 
 struct dir_entry {
     uint64_t ino;
@@ -70,10 +71,8 @@ static int take_names(struct mount *m, struct dir_handle *h)
     return h->node->kind != NULL ? virtual_list(m, h->node, add_entry, h) : view_list(m, m->read, h->node, add_entry, h);
 }
 
-void ops_opendir(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
+static void reply_open(struct mount *m, fuse_req_t req, struct inode *i, struct fuse_file_info *fi)
 {
-    struct mount *m = fuse_req_userdata(req);
-    struct inode *i = virtual_is(id) ? virtual_inode(m, id) : ops_inode(m, id);
     struct dir_handle *h = i != NULL ? calloc(1, sizeof(*h)) : NULL;
 
     if (h == NULL) {
@@ -87,6 +86,36 @@ void ops_opendir(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
     fi->fh = (uint64_t)(uintptr_t)h;
     if (fuse_reply_open(req, fi) < 0)
         free_handle(m, h);
+}
+
+static void opendir_go(struct waiting *w, int error)
+{
+    if (error != 0) {
+        wait_fail(w, error);
+    } else if (!walk_holds_up(w, w->node, opendir_go)) {
+        reply_open(w->m, w->req, w->node, &w->fi);
+        wait_free(w);
+    }
+}
+
+/* While there is a leader, the cluster is asked whether the path still leads here. A listing comes too late for that. */
+void ops_opendir(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
+{
+    struct mount *m = fuse_req_userdata(req);
+    struct inode *i = virtual_is(id) ? virtual_inode(m, id) : ops_inode(m, id);
+    const bool asks = i != NULL && !virtual_is(id) && client_leader(m->client) != 0 && walk_has_led_to(m, req, i);
+    struct waiting *w = asks ? wait_new(m, req, opendir_go) : NULL;
+
+    if (w == NULL) {
+        reply_open(m, req, i, fi);
+        return;
+    }
+    w->node = i;
+    inode_hold(i);
+    w->fi = *fi;
+    w->optional = true;
+    walk_end(w, true);
+    wait_barrier(w);
 }
 
 /* The node that a name leads to now, held; NULL: the kernel is to look it up, as it is for directories: their attributes cost a

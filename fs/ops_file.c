@@ -5,6 +5,7 @@
 
 #include "fs/acl.h"
 #include "fs/mount.h"
+#include "fs/walk.h"
 
 #define LONG_BYTES (1024u * 1024) /* longer content is read by parts, as it is asked for */
 
@@ -294,6 +295,8 @@ static void open_go(struct waiting *w, int error)
         stale_opened(m, w->req, w->node);
         error = ESTALE;
     }
+    if (error == 0 && walk_holds_up(w, w->node, open_go))
+        return;
     if (error == 0 && w->for_write)
         error = commit_possible(m);
     if (error == 0 && truncates_alone(w))
@@ -353,6 +356,7 @@ void ops_open(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
     struct mount *m = fuse_req_userdata(req);
     struct inode *i = ops_inode(m, id);
     struct waiting *w;
+    bool again;
 
     if (i == NULL || (ops_is_echo(m, req) && i->shown == NULL && inode_is_dead(&m->inodes, i))) {
         fuse_reply_err(req, ESTALE);
@@ -371,7 +375,10 @@ void ops_open(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
     inode_hold(i);
     w->fi = *fi;
     w->for_write = (fi->flags & O_ACCMODE) != O_RDONLY || (fi->flags & O_TRUNC) != 0;
-    if (stale_opened_again(m, req, i)) {
+    again = stale_opened_again(m, req, i);
+    walk_end(w, true);
+    if (again) {
+        w->walk = NULL;
         i = heir_of(m, i);
         inode_hold(i);
         inode_release(&m->inodes, w->node);
@@ -525,6 +532,8 @@ static void create_go(struct waiting *w, int error)
         wait_fail(w, error);
         return;
     }
+    if (walk_holds_up(w, NULL, create_go))
+        return;
     rc = view_name(m, w->dir, w->name, &v);
     if (rc == 0 && inode_is_dead(&m->inodes, w->dir))
         rc = -ENOENT;
@@ -566,6 +575,8 @@ void ops_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode
         echo_plan_made(m, req, dir, slice_from_str(name), fi);
         return;
     }
+    if (walk_refuses(m, req, dir))
+        return;
     name_place_init(&p);
     rc = view_place_of(m, dir, slice_from_str(name), &p);
     /* %: and the pieces of long names are directories, and there when something needs them. */
@@ -584,6 +595,7 @@ void ops_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode
         w->make.closed = true;
     ops_owner(w, dir, acl_new_mode(m, req, dir, mode));
     w->again = create_go;
+    walk_end(w, false);
     if (wait_names(w, dir, name, NULL, NULL) < 0)
         wait_fail(w, ENOMEM);
     else

@@ -5,6 +5,7 @@
 
 #include "fs/misplaced.h"
 #include "fs/mount.h"
+#include "fs/walk.h"
 
 static void link_go(struct waiting *w, int error);
 
@@ -15,6 +16,8 @@ static void linked(struct waiting *w, int error)
     struct stat st;
     struct view v;
 
+    if (walk_explains(w, error))
+        return;
     /* Of a file without a name the error stands: after ESTALE the kernel comes again, with what has the name now. */
     if (misplaced_follows(w, error) && !inode_is_dead(&m->inodes, w->node)) {
         link_go(w, 0);
@@ -75,7 +78,7 @@ static void link_go(struct waiting *w, int error)
     int rc = -error;
 
     behind_first(w, i, NULL);
-    if (rc == 0 && behind_wait(w, link_go))
+    if (rc == 0 && (behind_wait(w, link_go) || walk_holds_up(w, i, link_go)))
         return;
     if (rc == 0 && !inode_is_dead(&w->m->inodes, i) && i->buffer != NULL && i->buffer->dirty) {
         w->then = link_go;
@@ -102,6 +105,8 @@ void ops_link(fuse_req_t req, fuse_ino_t id, fuse_ino_t parent, const char *name
         fuse_reply_err(req, i == NULL || dir == NULL ? ESTALE : EPERM);
         return;
     }
+    if (walk_refuses(m, req, ops_inode(m, id)))
+        return;
     if (commit_possible(m) != 0) {
         fuse_reply_err(req, EROFS);
         return;
@@ -113,6 +118,7 @@ void ops_link(fuse_req_t req, fuse_ino_t id, fuse_ino_t parent, const char *name
     }
     w->node = i;
     inode_hold(i);
+    walk_end(w, false);
     if (wait_names(w, dir, name, NULL, NULL) < 0)
         wait_fail(w, ENOMEM);
     else

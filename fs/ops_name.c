@@ -6,15 +6,19 @@
 #include "fs/acl.h"
 #include "fs/misplaced.h"
 #include "fs/mount.h"
+#include "fs/walk.h"
 
 /* ---- what they share ---- */
 
-static struct waiting *begin(fuse_req_t req, fuse_ino_t parent, const char *name, wait_then then)
+/* repeats: the kernel repeats the system call after ESTALE. */
+static struct waiting *begin(fuse_req_t req, fuse_ino_t parent, const char *name, bool repeats, wait_then then)
 {
     struct mount *m = fuse_req_userdata(req);
     struct inode *dir = ops_inode(m, parent);
     struct waiting *w;
 
+    if (repeats && walk_refuses(m, req, dir))
+        return NULL;
     if (dir == NULL || inode_is_dead(&m->inodes, dir)) {
         fuse_reply_err(req, dir == NULL ? ESTALE : ENOENT);
         return NULL;
@@ -32,6 +36,8 @@ static struct waiting *begin(fuse_req_t req, fuse_ino_t parent, const char *name
         wait_fail(w, ENOMEM);
         return NULL;
     }
+    if (repeats)
+        walk_end(w, false);
     return w;
 }
 
@@ -114,6 +120,8 @@ static void make_go(struct waiting *w, int error)
     enum name_kind kind;
     int rc = -error;
 
+    if (rc == 0 && walk_holds_up(w, NULL, make_go))
+        return;
     if (rc == 0 && inode_is_dead(&w->m->inodes, w->dir))
         rc = -ENOENT;
     if (rc == 0 && (root_wait(w) || (w->make.ino == 0 && wait_ino(w, &w->make.ino) < 0)))
@@ -149,7 +157,7 @@ static void make(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mod
             fuse_reply_err(req, ESTALE);
         return;
     }
-    w = begin(req, parent, name, make_go);
+    w = begin(req, parent, name, !S_ISSOCK(mode), make_go); /* a socket is made by bind(2) */
     if (w == NULL)
         return;
     ops_owner(w, w->dir, acl_new_mode(w->m, req, w->dir, mode));
@@ -244,8 +252,11 @@ static void unlink_go(struct waiting *w, int error)
     enum name_kind kind;
     struct slice path;
     struct view v;
-    int rc = view_name(m, w->dir, w->name, &v);
+    int rc;
 
+    if (walk_holds_up(w, NULL, unlink_go))
+        return;
+    rc = view_name(m, w->dir, w->name, &v);
     if (rc == 0 && v.seen.type == 0)
         rc = -ENOENT;
     if (rc == 0 && v.seen.type == S_IFDIR)
@@ -303,7 +314,7 @@ static void remove_name(fuse_req_t req, fuse_ino_t parent, const char *name, wai
         echo_plan_removed(m, req, dir, slice_from_str(name));
         return;
     }
-    w = begin(req, parent, name, go);
+    w = begin(req, parent, name, true, go);
     if (w != NULL)
         go(w, 0);
 }
@@ -311,6 +322,20 @@ static void remove_name(fuse_req_t req, fuse_ino_t parent, const char *name, wai
 void ops_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     remove_name(req, parent, name, unlink_go);
+}
+
+/* Another node may have removed what this mount still sees in a directory. True: w goes on in go() after a barrier. */
+static bool asks_if_empty(struct waiting *w, int rc, wait_then go)
+{
+    if (rc != -ENOTEMPTY || w->asked)
+        return false;
+    if (w->node != NULL)
+        inode_release(&w->m->inodes, w->node);
+    w->node = NULL;
+    w->asked = w->for_write = true;
+    w->then = go;
+    wait_barrier(w);
+    return true;
 }
 
 static int check_rmdir(struct waiting *w, struct view *v, enum name_kind *ret_kind)
@@ -340,10 +365,12 @@ static void rmdir_go(struct waiting *w, int error)
     int rc = -error;
 
     behind_first(w, NULL, NULL);
-    if (rc == 0 && behind_wait(w, rmdir_go))
+    if (rc == 0 && (behind_wait(w, rmdir_go) || walk_holds_up(w, NULL, rmdir_go)))
         return;
     if (rc == 0)
         rc = check_rmdir(w, &v, &kind);
+    if (asks_if_empty(w, rc, rmdir_go))
+        return;
     if (rc < 0) {
         wait_fail(w, errno_of(rc));
         return;
@@ -418,22 +445,15 @@ static void renamed(struct waiting *w, int error)
     struct inode *i = w->node;
 
     if (error == ESTALE || error == ENOENT) {
-        inode_hold(i); /* who waits for what would have been a commit looks anew, and so does this */
-        if (fresh) {
+        if (fresh) { /* who waits for what would have been a commit looks anew, and so does this */
             i->committing = false;
             commit_ended(w->m, i, 0);
             commit_rest(w->m, i);
         }
-        if (try_again(w, error, rename_again)) {
-            inode_release(&w->m->inodes, i);
-            return;
-        }
-        inode_release(&w->m->inodes, i);
-        fuse_reply_err(w->req, error);
-        wait_free(w);
+        if (!try_again(w, error, rename_again))
+            wait_fail(w, error);
         return;
     }
-
     if (error == 0 && w->loses != 0) {
         struct inode *replaced = inode_find(&w->m->inodes, w->loses);
 
@@ -531,12 +551,17 @@ static void rename_go(struct waiting *w, int error)
 {
     struct mount *m = w->m;
     struct view from, to;
-    int rc = view_name(m, w->dir, w->name, &from);
+    int rc;
 
+    if (walk_holds_up(w, NULL, rename_go))
+        return;
+    rc = view_name(m, w->dir, w->name, &from);
     if (rc == 0)
         rc = view_name(m, w->dir2, w->name2, &to);
     if (rc == 0)
         rc = inode_is_dead(&m->inodes, w->dir2) ? -ENOENT : check_rename(w, &from, &to);
+    if (asks_if_empty(w, rc, rename_again))
+        return;
     if (rc != 0) {
         wait_fail(w, rc < 0 ? errno_of(rc) : 0);
         return;
@@ -600,7 +625,7 @@ void ops_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t 
         fuse_reply_err(req, EINVAL);
         return;
     }
-    w = begin(req, parent, name, rename_go);
+    w = begin(req, parent, name, true, rename_go);
     if (w == NULL)
         return;
     w->rename.flags = flags;

@@ -6,6 +6,7 @@
 #include <errno.h>
 
 #include "fs/mount.h"
+#include "fs/walk.h"
 
 static uint64_t hash_of(struct slice name)
 {
@@ -18,6 +19,7 @@ void stale_opened(struct mount *m, fuse_req_t req, const struct inode *i)
                                                   .at_ms = client_now_ms()};
     m->next_stale = (m->next_stale + 1) % STALE_OPENS;
     m->stale_until_ms = client_now_ms() + STALE_AGAIN_MS;
+    walk_repeats(m, req);
 }
 
 static struct stale_open *find(struct mount *m, fuse_req_t req, struct slice name)
@@ -38,7 +40,7 @@ static struct stale_open *find(struct mount *m, fuse_req_t req, struct slice nam
 
 bool stale_looks_again(struct mount *m, fuse_req_t req, struct slice name)
 {
-    return find(m, req, name) != NULL;
+    return find(m, req, name) != NULL || walk_looks_again(m, req);
 }
 
 void stale_looked_up(struct mount *m, fuse_req_t req, struct slice name, const struct inode *found)
@@ -70,5 +72,5 @@ bool stale_opened_again(struct mount *m, fuse_req_t req, const struct inode *nod
         if (tid != 0 || (again && holds))
             s->node = 0;
     }
-    return again;
+    return again || walk_found_again(m, req, node);
 }

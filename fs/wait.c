@@ -334,6 +334,12 @@ static bool is_unavailable(uint16_t status)
     return is_no_leader(status) || (status >= STATUS_LEADER_CHANGED && status <= STATUS_TOO_MANY_REQUESTS);
 }
 
+/* Whether a read goes on with what this node has, after its barrier has failed. */
+static bool reads_stale(const struct waiting *w)
+{
+    return w->m->opt.stale_without_quorum || (w->optional && is_no_leader(w->status));
+}
+
 static void settle_one(struct waiting *w, uint64_t now_ms)
 {
     struct mount *m = w->m;
@@ -358,7 +364,7 @@ static void settle_one(struct waiting *w, uint64_t now_ms)
     if (is_busy(w, now_ms))
         return;
     if (is_no_leader(w->status)) {
-        bool wait = barrier && !w->for_write ? !m->opt.stale_without_quorum : may_be_election(w, now_ms);
+        bool wait = barrier && !w->for_write ? !reads_stale(w) : may_be_election(w, now_ms);
 
         if (m->leaderless_since_ms == 0)
             m->leaderless_since_ms = now_ms;
@@ -376,7 +382,7 @@ static void settle_one(struct waiting *w, uint64_t now_ms)
         return;
     }
     if (barrier && !w->for_write && is_unavailable(w->status))
-        go_on(w, m->opt.stale_without_quorum ? 0 : ETIMEDOUT);
+        go_on(w, reads_stale(w) ? 0 : ETIMEDOUT);
     else
         go_on(w, error_of(w->status));
 }

@@ -12,6 +12,7 @@
 #include "fs/caller.h"
 #include "fs/misplaced.h"
 #include "fs/mount.h"
+#include "fs/walk.h"
 
 #define OWN_PREFIX "user.quorumfs."
 #define EXPECT "expect_revision"
@@ -215,6 +216,8 @@ static void change_go(struct waiting *w, int error);
 
 static void done(struct waiting *w, int error)
 {
+    if (walk_explains(w, error))
+        return;
     if (misplaced_follows(w, error)) {
         change_go(w, 0);
         return;
@@ -241,6 +244,8 @@ static void change_go(struct waiting *w, int error)
     uint32_t mode;
     int rc = -error;
 
+    if (rc == 0 && walk_holds_up(w, i, change_go))
+        return;
     if (rc == 0 && (i->fresh || (is_list && acl_waits_for_mode(i)))) {
         w->then = change_go;
         commit_start(w, i);
@@ -288,6 +293,8 @@ static void change(fuse_req_t req, struct inode *i, const char *name, const stru
     }
     w->node = i;
     inode_hold(i);
+    if (ops_is_by_path(i))
+        walk_end(w, false);
     w->xattr.removes = value == NULL;
     w->xattr.written = written;
     w->cmd.file.flags = flags;

@@ -12,7 +12,7 @@ import (
 	"quorumfs.test/e2e/cluster"
 )
 
-const proposeFrame = 4 // docs/formats/socket.md
+const proposeFrame, barrierFrame = 4, 6 // docs/formats/socket.md
 
 // gate is one direction of the connection between a mount and its node.
 type gate struct {
@@ -50,8 +50,13 @@ func (g *gate) carry(from, to net.Conn, holds func(frameType byte) bool) {
 	}
 }
 
-// mountBehindGates makes a mount whose proposals, and all that the node sends to it, can be held back.
-func mountBehindGates(t *testing.T, n *cluster.Node, options string) (dir string, proposals, answers *gate) {
+// gates can hold back the proposals of a mount, and all that the node sends to it.
+type gates struct {
+	proposals, answers gate
+	questions          atomic.Int32 // proposals and barriers so far
+}
+
+func mountBehindGates(t *testing.T, n *cluster.Node, options string) (dir string, line *gates) {
 	t.Helper()
 	socket := filepath.Join(cluster.TempDir(t), "gate.sock")
 	l, err := net.Listen("unix", socket)
@@ -63,14 +68,19 @@ func mountBehindGates(t *testing.T, n *cluster.Node, options string) (dir string
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { l.Close(); node.Close() })
-	proposals, answers = &gate{}, &gate{}
+	line = &gates{}
 	go func() {
 		front, err := l.Accept()
 		if err != nil {
 			return
 		}
-		go proposals.carry(front, node, func(frameType byte) bool { return frameType == proposeFrame })
-		answers.carry(node, front, func(byte) bool { return true })
+		go line.proposals.carry(front, node, func(frameType byte) bool {
+			if frameType == proposeFrame || frameType == barrierFrame {
+				line.questions.Add(1)
+			}
+			return frameType == proposeFrame
+		})
+		line.answers.carry(node, front, func(byte) bool { return true })
 	}()
-	return mountAt(t, socket, ",timeout=300"+options), proposals, answers
+	return mountAt(t, socket, ",timeout=300"+options), line
 }

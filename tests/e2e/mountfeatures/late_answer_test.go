@@ -42,13 +42,13 @@ func TestAFileThatIsBeingRemovedHereClosesWithoutError(t *testing.T) {
 	for _, options := range []string{"commit=close", "commit=fsync"} {
 		for name, remove := range ways {
 			t.Run(options+"/"+name, func(t *testing.T) {
-				dir, _, answers := mountBehindGates(t, n, ","+options)
+				dir, line := mountBehindGates(t, n, ","+options)
 				shell(t, dir, "echo old > f; echo other > other; sync f other")
 				writer, reader := open(t, dir+"/f"), open(t, dir+"/f")
 				if _, err := writer.WriteAt([]byte("new"), 0); err != nil {
 					t.Fatal(err)
 				}
-				letThrough := answers.shut()
+				letThrough := line.answers.shut()
 				defer letThrough()
 				removed := make(chan error, 1)
 				go func() { removed <- remove(dir) }()

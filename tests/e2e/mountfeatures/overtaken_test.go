@@ -115,14 +115,25 @@ func changeTree(t *testing.T, top, script string) {
 		err := map[string]func() error{
 			"mv":    func() error { return unix.Rename(first, last) },
 			"ln":    func() error { return unix.Link(first, last) },
+			"ln-s":  func() error { return unix.Symlink(words[1], last) },
+			"rmdir": func() error { return unix.Rmdir(first) },
 			"rm":    func() error { return unix.Unlink(first) },
 			"mkdir": func() error { return unix.Mkdir(first, 0o755) },
-			"put":   func() error { return os.WriteFile(first, []byte("other"), 0o644) },
+			"put":   func() error { return os.WriteFile(first, []byte(fmt.Sprint(words[1], " of ", len(script))), 0o644) },
 		}[words[0]]()
 		if err != nil {
 			t.Fatal(command, ": ", err)
 		}
 	}
+}
+
+func diskWithAttributes(t *testing.T) string {
+	t.Helper()
+	disk := cluster.TempDir(t)
+	if err := unix.Setxattr(disk, "user.a", nil, 0); err != nil {
+		t.Skip("the local disk has no extended attributes: ", err)
+	}
+	return disk
 }
 
 // callAround makes a tree, opens parts of it and gives the call to do. It returns what came of it.
@@ -161,10 +172,7 @@ func callAround(t *testing.T, top string, call heldCall, do func(call func() err
 func TestACallFollowsWhatAnotherNodeMovesMeanwhile(t *testing.T) {
 	n := nodes(t, 1).Nodes[0]
 	upgraded(t, n)
-	disk := cluster.TempDir(t)
-	if err := unix.Setxattr(disk, "user.a", nil, 0); err != nil {
-		t.Skip("the local disk has no extended attributes: ", err)
-	}
+	disk := diskWithAttributes(t)
 	both := append(append([]heldCall{}, callsOnAFile...), callsInADirectory...)
 	changes := []struct {
 		script string
@@ -179,7 +187,7 @@ func TestACallFollowsWhatAnotherNodeMovesMeanwhile(t *testing.T) {
 		{"mv d moved; put d", both},
 	}
 	for i, options := range []string{"commit=close", "commit=fsync"} {
-		dir, proposals, _ := mountBehindGates(t, n, ","+options)
+		dir, line := mountBehindGates(t, n, ","+options)
 		for j, change := range changes {
 			for k, call := range change.calls {
 				name := fmt.Sprint("/", i, "-", j, "-", k)
@@ -188,11 +196,11 @@ func TestACallFollowsWhatAnotherNodeMovesMeanwhile(t *testing.T) {
 					return call()
 				})
 				got := callAround(t, dir+name, call, func(call func() error) error {
-					letThrough, result := proposals.shut(), make(chan error, 1)
+					letThrough, result := line.proposals.shut(), make(chan error, 1)
 					defer letThrough()
 					go func() { result <- call() }()
 					cluster.Until(t, "the call's command is on its way", func() (bool, string) {
-						return proposals.arrived.Load() > 0 || len(result) > 0, name
+						return line.proposals.arrived.Load() > 0 || len(result) > 0, name
 					})
 					changeTree(t, n.Mount+name, change.script)
 					letThrough()
