@@ -550,6 +550,7 @@ static int check_rename(struct waiting *w, const struct view *from, const struct
 static void rename_go(struct waiting *w, int error)
 {
     struct mount *m = w->m;
+    struct inode *before;
     struct view from, to;
     int rc;
 
@@ -566,9 +567,10 @@ static void rename_go(struct waiting *w, int error)
         wait_fail(w, rc < 0 ? errno_of(rc) : 0);
         return;
     }
-    if (w->node != NULL)
-        inode_release(&m->inodes, w->node);
+    before = w->node; /* of an earlier turn: it may be the same, and held by nothing else */
     w->node = nodes_get(m, w->dir, w->name, &from.seen);
+    if (before != NULL)
+        inode_release(&m->inodes, before);
     if (w->node == NULL) {
         wait_fail(w, ENOMEM);
         return;
