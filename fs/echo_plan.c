@@ -259,11 +259,9 @@ static int choose_step(struct mount *m, const struct step *s, struct choice *c)
 /* ---- commanding ---- */
 
 /* Of a file that a program has open for writing. */
-static bool has_pages(const struct inode *i)
+static bool has_pages(struct inode *i)
 {
-    while (i != NULL && i->heir != NULL)
-        i = i->heir;
-    return i != NULL && i->n_writers != 0;
+    return i != NULL && inode_heir(i)->n_writers != 0;
 }
 
 /* The kernel ignores the attributes that a read(2) has asked for if it gets others of the same file meanwhile, and the helper

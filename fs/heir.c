@@ -177,8 +177,7 @@ struct inode *heir_of(struct mount *m, struct inode *i)
 {
     struct search s = {.m = m, .type = S_IFREG};
 
-    while (i != NULL && i->heir != NULL)
-        i = i->heir;
+    i = inode_heir(i);
     if (i == NULL || i->parent != NULL)
         return i != NULL ? in_use(m, i) : NULL;
     if (!wants_heir(i))

@@ -163,6 +163,14 @@ static inline bool inode_is_dead(const struct inode_table *t, const struct inode
     return i != t->root;
 }
 
+/* The node itself, or that of another name which has got its handles and locks (heir.c). NULL for NULL. */
+static inline struct inode *inode_heir(struct inode *i)
+{
+    while (i != NULL && i->heir != NULL)
+        i = i->heir;
+    return i;
+}
+
 bool inode_is_below(const struct inode *i, const struct inode *ancestor); /* or the same */
 
 #endif

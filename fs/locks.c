@@ -200,7 +200,7 @@ bool locks_ready(struct waiting *w)
 
 bool locks_owner_is_new(struct waiting *w)
 {
-    LIST_FOREACH(it, &w->node->locks) {
+    LIST_FOREACH(it, &inode_heir(w->node)->locks) {
         const struct lock_mark *k = LIST_ITEM(it, struct lock_mark, link);
 
         if (!k->releasing || !fits(k, w->cmd.lock.owner, w->cmd.lock.kind))

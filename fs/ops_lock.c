@@ -45,7 +45,7 @@ static void reply(struct waiting *w, int error)
 static void lock_granted(struct waiting *w, int error)
 {
     struct mount *m = w->m;
-    struct inode *i = w->node;
+    struct inode *i = inode_heir(w->node);
 
     (void)error; /* of the time that it waited: it has the lock */
     i->lock_token = w->lock.token;
@@ -99,7 +99,7 @@ static void on_interrupt(fuse_req_t req, void *data)
 static void lock_interrupted(struct waiting *w)
 {
     if (w->lock.queued && w->lock.partner == NULL && !w->lock.granted)
-        cancel(w->m, w->node, &w->cmd.lock, w);
+        cancel(w->m, inode_heir(w->node), &w->cmd.lock, w);
 }
 
 static void queue(struct waiting *w)
@@ -112,7 +112,7 @@ static void queue(struct waiting *w)
     wait_park(w, WAIT_OTHER, &m->locks.waiters);
     m->locks.n_waiters++;
     if (w->lock.signalled)
-        cancel(m, w->node, &w->cmd.lock, w);
+        cancel(m, inode_heir(w->node), &w->cmd.lock, w);
 }
 
 static void unlock_go(struct waiting *w, int error);
@@ -123,7 +123,7 @@ static void refused(struct waiting *w)
 {
     if (!w->lock.converts) {
         if (w->cmd.lock.kind == LOCK_FLOCK)
-            locks_unmark(w->m, w->node, w->cmd.lock.owner, w->cmd.lock.kind, w->cmd.lock.request);
+            locks_unmark(w->m, inode_heir(w->node), w->cmd.lock.owner, w->cmd.lock.kind, w->cmd.lock.request);
         reply(w, EAGAIN);
         return;
     }
@@ -131,7 +131,7 @@ static void refused(struct waiting *w)
     w->lock.commit_error = EAGAIN;
     w->then = unlock_go;
     w->again = unlock_go;
-    commit_start(w, w->node);
+    commit_start(w, inode_heir(w->node));
 }
 
 static void lock_answered(struct waiting *w, int error)
@@ -145,7 +145,7 @@ static void lock_answered(struct waiting *w, int error)
         refused(w);
     } else if (error != 0) {
         if (error == ETIMEDOUT) /* it may have been granted, or be queued */
-            cancel(m, w->node, &w->cmd.lock, NULL);
+            cancel(m, inode_heir(w->node), &w->cmd.lock, NULL);
         reply(w, error == EROFS ? ENOLCK : error);
     } else if (w->lock.granted && echo_plan_pages_until_ms(m, client_now_ms()) != 0) {
         wait_park(w, WAIT_OTHER, &m->locks.granted);
@@ -159,7 +159,7 @@ static void lock_answered(struct waiting *w, int error)
 static void setlk_go(struct waiting *w, int error)
 {
     struct mount *m = w->m;
-    struct inode *i = w->node;
+    struct inode *i = inode_heir(w->node);
 
     if (w->lock.queued) { /* the session ended while it waited */
         unpark(w);
@@ -243,7 +243,7 @@ static void unlock_done(struct waiting *w, int error)
         return;
     }
     if (error == 0 && (op->all || op->kind == LOCK_FLOCK || (op->start == 0 && op->end == UINT64_MAX)))
-        locks_unmark(m, w->node, op->owner, op->kind, w->lock.last);
+        locks_unmark(m, inode_heir(w->node), op->owner, op->kind, w->lock.last);
     if (w->req != NULL)
         fuse_reply_err(w->req, w->lock.commit_error != 0 ? w->lock.commit_error : error == EROFS ? ENOLCK : error);
     if (error == 0 && op->all)
@@ -270,12 +270,12 @@ static void unlock_go(struct waiting *w, int error)
         w->then = w->again = release_again;
         if (!locks_owner_is_new(w))
             return;
-        locks_releasing(w->node, w->cmd.lock.owner, w->cmd.lock.kind);
+        locks_releasing(inode_heir(w->node), w->cmd.lock.owner, w->cmd.lock.kind);
     }
     w->cmd.lock.session = m->locks.session;
     w->cmd.lock.lease = m->locks.lease;
-    w->cmd.lock.ino = w->node->ino;
-    if (m->locks.state != LOCKS_UP || !locks_marked(w->node, w->cmd.lock.owner, w->cmd.lock.kind)) {
+    w->cmd.lock.ino = inode_heir(w->node)->ino;
+    if (m->locks.state != LOCKS_UP || !locks_marked(inode_heir(w->node), w->cmd.lock.owner, w->cmd.lock.kind)) {
         w->status = STATUS_OK;
         unlock_done(w, 0);
         return;
@@ -349,8 +349,8 @@ static void set_lock(struct waiting *w, bool unlock, bool wait)
         locks_read(w->m);
         w->then = unlock_go;
         w->again = unlock_go;
-        if (locks_marked(w->node, w->cmd.lock.owner, w->cmd.lock.kind))
-            commit_start(w, w->node);
+        if (locks_marked(inode_heir(w->node), w->cmd.lock.owner, w->cmd.lock.kind))
+            commit_start(w, inode_heir(w->node));
         else
             reply(w, 0);
         return;
@@ -391,11 +391,11 @@ static void getlk_go(struct waiting *w, int error)
     bool found = false;
     int rc = -error;
 
-    op->ino = w->node->ino;
+    op->ino = inode_heir(w->node)->ino;
     op->session = m->locks.session != 0 ? m->locks.session : 1; /* without one: nobody's */
     if (rc == 0)
         rc = tail_advance(m); /* locks come and go without a revision */
-    if (rc == 0 && !w->node->fresh)
+    if (rc == 0 && !inode_heir(w->node)->fresh)
         rc = store_lock_query(m->read, op, &other, &found);
     if (rc < 0) {
         wait_fail(w, errno_of(rc));

@@ -213,3 +213,51 @@ func TestACallFollowsWhatAnotherNodeMovesMeanwhile(t *testing.T) {
 		}
 	}
 }
+
+// Locks belong to the file. Those that are being taken or released stay so when the name by which it was opened is removed.
+func TestLocksGoAlongToTheOtherName(t *testing.T) {
+	n := nodes(t, 1).Nodes[0]
+	upgraded(t, n)
+	dir, line := mountBehindGates(t, n, "")
+	// The name is removed while the first command of the call is on its way.
+	overtaken := func(name string, f *os.File, how int) {
+		letThrough, result := line.proposals.shut(), make(chan error, 1)
+		defer letThrough()
+		go func() { result <- unix.Flock(int(f.Fd()), how) }()
+		cluster.Until(t, "the call's command is on its way", func() (bool, string) { return line.proposals.arrived.Load() > 0, name })
+		changeTree(t, n.Mount, "rm "+name)
+		cluster.Until(t, "the mount knows", func() (bool, string) {
+			var st unix.Stat_t
+			err := unix.Fstat(int(f.Fd()), &st)
+			return err == nil && st.Nlink < 2, fmt.Sprint(st.Nlink, " links, ", err)
+		})
+		letThrough()
+		if err := <-result; err != nil {
+			t.Fatal(name, ": ", err)
+		}
+	}
+	isFree := func(name string) bool {
+		f := open(t, in(n, name))
+		defer f.Close()
+		return unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB) == nil
+	}
+	changeTree(t, n.Mount, "put a; ln a a2; put b; ln b b2")
+
+	a := open(t, dir+"/a")
+	overtaken("a", a, unix.LOCK_EX)
+	if isFree("a2") {
+		t.Error("the lock is not held")
+	}
+	if err := unix.Flock(int(a.Fd()), unix.LOCK_UN); err != nil || !isFree("a2") {
+		t.Errorf("a lock that was taken meanwhile is not released: %v", err)
+	}
+
+	b := open(t, dir+"/b")
+	if _, err := b.WriteString("new"); err != nil || unix.Flock(int(b.Fd()), unix.LOCK_EX) != nil {
+		t.Fatal("cannot write and lock: ", err)
+	}
+	overtaken("b", b, unix.LOCK_UN)
+	if !isFree("b2") {
+		t.Error("an unlock that had to commit first has released nothing")
+	}
+}
