@@ -12,9 +12,9 @@ import (
 	"quorumfs.test/e2e/cluster"
 )
 
-const proposeFrame, barrierFrame = 4, 6 // docs/formats/socket.md
+const proposeFrame, proposedFrame, barrierFrame = 4, 5, 6 // docs/formats/socket.md
 
-// gate is one direction of the connection between a mount and its node.
+// gate holds frames back between a mount and its node.
 type gate struct {
 	mu      sync.Mutex
 	arrived atomic.Int32 // frames that wait
@@ -26,8 +26,16 @@ func (g *gate) shut() (open func()) {
 	return sync.OnceFunc(g.mu.Unlock)
 }
 
-// carry passes frames on. Those of the types that it is to hold, and all behind them, wait while the gate is shut.
-func (g *gate) carry(from, to net.Conn, holds func(frameType byte) bool) {
+// pass returns when the gate is open.
+func (g *gate) pass() {
+	g.arrived.Add(1)
+	g.mu.Lock()
+	g.arrived.Add(-1)
+	g.mu.Unlock()
+}
+
+// carry passes frames on in their order, each after a call of before.
+func carry(from, to net.Conn, before func(frameType byte)) {
 	defer to.Close()
 	for {
 		frame := make([]byte, 4)
@@ -38,22 +46,17 @@ func (g *gate) carry(from, to net.Conn, holds func(frameType byte) bool) {
 		if _, err := io.ReadFull(from, frame[4:]); err != nil {
 			return
 		}
-		if holds(frame[4]) {
-			g.arrived.Add(1)
-			g.mu.Lock()
-			g.arrived.Add(-1)
-			g.mu.Unlock()
-		}
+		before(frame[4])
 		if _, err := to.Write(frame); err != nil {
 			return
 		}
 	}
 }
 
-// gates can hold back the proposals of a mount, and all that the node sends to it.
+// gates can hold back the proposals of a mount, their results, and all that the node sends to it.
 type gates struct {
-	proposals, answers gate
-	questions          atomic.Int32 // proposals and barriers so far
+	proposals, results, answers gate
+	questions                   atomic.Int32 // proposals and barriers so far
 }
 
 func mountBehindGates(t *testing.T, n *cluster.Node, options string) (dir string, line *gates) {
@@ -74,13 +77,20 @@ func mountBehindGates(t *testing.T, n *cluster.Node, options string) (dir string
 		if err != nil {
 			return
 		}
-		go line.proposals.carry(front, node, func(frameType byte) bool {
+		go carry(front, node, func(frameType byte) {
 			if frameType == proposeFrame || frameType == barrierFrame {
 				line.questions.Add(1)
 			}
-			return frameType == proposeFrame
+			if frameType == proposeFrame {
+				line.proposals.pass()
+			}
 		})
-		line.answers.carry(node, front, func(byte) bool { return true })
+		carry(node, front, func(frameType byte) {
+			if frameType == proposedFrame {
+				line.results.pass()
+			}
+			line.answers.pass()
+		})
 	}()
 	return mountAt(t, socket, ",timeout=300"+options), line
 }

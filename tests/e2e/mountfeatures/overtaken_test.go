@@ -186,8 +186,15 @@ func TestACallFollowsWhatAnotherNodeMovesMeanwhile(t *testing.T) {
 		{"mv d moved; mkdir d; mkdir d/sub; put d/f; put d/g; put d/new", both},
 		{"mv d moved; put d", both},
 	}
-	for i, options := range []string{"commit=close", "commit=fsync"} {
-		dir, line := mountBehindGates(t, n, ","+options)
+	for i, o := range []struct {
+		options string
+		applied bool // the change comes after the command, and before its result
+	}{{"commit=close", false}, {"commit=fsync", false}, {"commit=close", true}} {
+		dir, line := mountBehindGates(t, n, ","+o.options)
+		held := &line.proposals
+		if o.applied {
+			held = &line.results
+		}
 		for j, change := range changes {
 			for k, call := range change.calls {
 				name := fmt.Sprint("/", i, "-", j, "-", k)
@@ -196,18 +203,18 @@ func TestACallFollowsWhatAnotherNodeMovesMeanwhile(t *testing.T) {
 					return call()
 				})
 				got := callAround(t, dir+name, call, func(call func() error) error {
-					letThrough, result := line.proposals.shut(), make(chan error, 1)
+					letThrough, result := held.shut(), make(chan error, 1)
 					defer letThrough()
 					go func() { result <- call() }()
 					cluster.Until(t, "the call's command is on its way", func() (bool, string) {
-						return line.proposals.arrived.Load() > 0 || len(result) > 0, name
+						return held.arrived.Load() > 0 || len(result) > 0, name
 					})
 					changeTree(t, n.Mount+name, change.script)
 					letThrough()
 					return <-result
 				})
 				if got != want {
-					t.Errorf("%s: %s, overtaken by %q:\n got %s\nwant %s", options, call.name, change.script, got, want)
+					t.Errorf("%+v: %s, overtaken by %q:\n got %s\nwant %s", o, call.name, change.script, got, want)
 				}
 			}
 		}
