@@ -253,12 +253,10 @@ static void reply_absent(struct waiting *w, bool confirmed)
     struct mount *m = w->m;
 
     walk_looked_up(m, w->req, NULL, confirmed);
-    if (confirmed && walk_is_outdated(m, w->req, w->dir) && caller_looks_again(fuse_req_ctx(w->req)->pid)) {
-        walk_refuse(m, w->req);
-        wait_free(w);
-    } else {
+    if (confirmed && walk_is_outdated(m, w->req, w->dir) && caller_looks_again(fuse_req_ctx(w->req)->pid))
+        walk_refuse_lookup(w);
+    else
         wait_fail(w, errno_of(absent(m, w->dir, w->name)));
-    }
 }
 
 /* After the barrier: what is not there now was not there when it was asked for. */
@@ -305,7 +303,8 @@ void ops_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
         return;
     }
     if (inode_is_dead(&m->inodes, dir) && !walk_is_outdated(m, req, dir)) {
-        fuse_reply_err(req, ENOENT);
+        if (!walk_refuses_again(m, req, dir, slice_from_str(name)))
+            fuse_reply_err(req, ENOENT);
         return;
     }
     w = wait_new(m, req, lookup_again);

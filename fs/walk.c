@@ -16,6 +16,7 @@ struct walk {
     uint64_t found;    /* id of what it led to; 0: nothing */
     uint64_t at_ms;    /* when it was answered */
     uint64_t again_ms; /* until then the kernel may be repeating a call */
+    uint64_t refused;  /* inode_name_hash() of the name in a dead directory whose lookup was just refused; 0: none */
     wait_then go;      /* of a request that waits for its barrier, */
     struct command *cmd; /* which would forget this */
     unsigned n_steps;
@@ -96,6 +97,7 @@ void walk_looked_up(struct mount *m, fuse_req_t req, const struct inode *i, bool
         k->n_steps = 0;
     k->at_ms = now_ms;
     k->confirmed = confirmed;
+    k->refused = 0;
     k->found = i != NULL ? i->id : 0;
     if (i != NULL)
         add_step(k, i);
@@ -169,6 +171,28 @@ void walk_refuse(struct mount *m, fuse_req_t req)
     }
     walk_repeats(m, req);
     fuse_reply_err(req, ESTALE);
+}
+
+/* If the kernel had an entry for the name, it takes the error for the end of that entry and looks the name up anew. In a
+ * directory that lives, this cannot be told from a repeated call that begins there, which must not fail. */
+void walk_refuse_lookup(struct waiting *w)
+{
+    struct walk *k = find(w->m, w->req);
+
+    walk_refuse(w->m, w->req);
+    if (k != NULL && inode_is_dead(&w->m->inodes, w->dir))
+        k->refused = inode_name_hash(w->dir->id, w->name);
+    wait_free(w);
+}
+
+bool walk_refuses_again(struct mount *m, fuse_req_t req, const struct inode *dir, struct slice name)
+{
+    struct walk *k = find(m, req);
+
+    if (k == NULL || k->refused != inode_name_hash(dir->id, name))
+        return false;
+    walk_refuse(m, req);
+    return true;
 }
 
 bool walk_refuses(struct mount *m, fuse_req_t req, const struct inode *i)

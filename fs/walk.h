@@ -31,6 +31,10 @@ bool walk_is_outdated(struct mount *m, fuse_req_t req, const struct inode *i);
 void walk_refuse(struct mount *m, fuse_req_t req);
 /* Both; true: it has been answered. */
 bool walk_refuses(struct mount *m, fuse_req_t req, const struct inode *i);
+/* Refuses the lookup of w->name in w->dir, and frees w. */
+void walk_refuse_lookup(struct waiting *w);
+/* True: a lookup in a dead directory is the second one of that attempt, and has been refused too. */
+bool walk_refuses_again(struct mount *m, fuse_req_t req, const struct inode *dir, struct slice name);
 
 /* The request is about to be answered with ESTALE for another reason. */
 void walk_repeats(struct mount *m, fuse_req_t req);

@@ -80,23 +80,25 @@ func TestAPathLeadsWhereAnotherNodeHasTurnedIt(t *testing.T) {
 	}
 	const plain, next = "mkdir d; mkdir d/sub; put d/f; put h; mkdir i", "mkdir e; mkdir e/sub; put e/sub/x; put e/f; put e/more"
 	changes := []struct {
-		before, script string
-		removes        bool // d/f
+		before, seen, script string // made by the mount; by another node, and the mount knows; by another node, and it lags
+		removes              bool   // d/f
+		quiet                bool   // while the events of the change are raised, the kernel may fail a call by itself
 	}{
-		{plain, "mv d/f d/old; put d/f", false},
-		{plain + "; " + next, "mv d old; mv e d", false},
-		{plain + "; mkdir a; " + next + "; mv e a/e", "mv d a/old; mv a/e d", false},
-		{plain + "; " + next, "rm d/f; rmdir d/sub; mv e d", true},
-		{plain, "mv d old", false},
-		{plain + "; put d/sub/x", "rm d/sub/x", false},
-		{plain + "; mv d old; ln-s old d; " + next, "ln-s e link; mv link d", false},
-		{plain + "; mv d/f old; ln-s ../old d/f; " + next, "ln-s ../e/f link; mv link d/f", true},
+		{before: plain, script: "mv d/f d/old; put d/f"},
+		{before: plain + "; " + next, script: "mv d old; mv e d"},
+		{before: plain + "; mkdir a; " + next + "; mv e a/e", script: "mv d a/old; mv a/e d", quiet: true},
+		{before: plain + "; " + next, script: "rm d/f; rmdir d/sub; mv e d", removes: true, quiet: true},
+		{before: plain + "; " + next, seen: "rm d/f; rmdir d/sub", script: "mv e d", removes: true, quiet: true},
+		{before: plain, script: "mv d old"},
+		{before: plain + "; put d/sub/x", script: "rm d/sub/x"},
+		{before: plain + "; mv d old; ln-s old d; " + next, script: "ln-s e link; mv link d"},
+		{before: plain + "; mv d/f old; ln-s ../old d/f; " + next, script: "ln-s ../e/f link; mv link d/f", removes: true},
 	}
 	for i, options := range []string{"commit=close", "commit=fsync,events=off"} {
 		dir, line := mountBehindGates(t, n, ","+options)
 		for j, change := range changes {
-			if strings.Contains(change.script, " a/") && !strings.Contains(options, "events=off") {
-				continue // while the events of a move between directories are raised, the kernel may answer ESTALE
+			if change.quiet && (!strings.Contains(options, "events=off") || unknownCalls != nil) {
+				continue
 			}
 			for k, call := range callsWithPaths {
 				if call.name == "link" && change.removes {
@@ -112,6 +114,13 @@ func TestAPathLeadsWhereAnotherNodeHasTurnedIt(t *testing.T) {
 					}
 					changeTree(t, top, change.before)
 					syncDirectory(t, top)
+				}
+				if change.seen != "" {
+					changeTree(t, disk+name, change.seen)
+					changeTree(t, n.Mount+name, change.seen)
+					if _, err := readFile(dir + "/.quorumfs/revision"); err != nil {
+						t.Fatal(err)
+					}
 				}
 				changeTree(t, disk+name, change.script)
 				read, err := call.do(disk + name)
