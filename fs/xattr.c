@@ -222,7 +222,7 @@ static void done(struct waiting *w, int error)
         change_go(w, 0);
         return;
     }
-    if (w->xattr.written != 0 && (error == 0 || error == ENODATA || inode_is_dead(&w->m->inodes, w->node)))
+    if (w->xattr.written != 0 && (error == 0 || error == ENODATA || (error == ESTALE && inode_is_dead(&w->m->inodes, w->node))))
         fuse_reply_write(w->req, w->xattr.written);
     else
         fuse_reply_err(w->req, error);
