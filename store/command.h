@@ -54,7 +54,8 @@
 #define VERSION_0_1 (0u << 16 | 1u)
 #define VERSION_0_2 (0u << 16 | 2u)
 #define VERSION_0_3 (0u << 16 | 3u)
-#define APPLY_VERSION VERSION_0_3 /* this program's: a command that asks for more stops the node */
+#define VERSION_0_4 (0u << 16 | 4u)
+#define APPLY_VERSION VERSION_0_4 /* this program's: a command that asks for more stops the node */
 
 /* Numbers are in every log: never reuse or renumber. A kind that a node does not know stops it. */
 enum command_kind {

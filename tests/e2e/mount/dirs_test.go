@@ -15,7 +15,7 @@ func upgraded(t testing.TB, n *cluster.Node) {
 	t.Helper()
 	cluster.Until(t, "the cluster's version is this program's", func() (bool, string) {
 		out, err := n.Ctl("status", "-o", "json")
-		return err == nil && strings.Contains(out, `"cluster_version":"0.3"`), fmt.Sprint(out, err)
+		return err == nil && strings.Contains(out, `"cluster_version":"0.4"`), fmt.Sprint(out, err)
 	})
 }
 

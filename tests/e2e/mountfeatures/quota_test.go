@@ -19,7 +19,7 @@ func upgraded(t testing.TB, n *cluster.Node) {
 	t.Helper()
 	cluster.Until(t, "the cluster's version is this program's", func() (bool, string) {
 		out := ctl(t, n, "status -o json")
-		return strings.Contains(out, `"cluster_version":"0.3"`), out
+		return strings.Contains(out, `"cluster_version":"0.4"`), out
 	})
 }
 

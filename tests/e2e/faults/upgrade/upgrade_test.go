@@ -391,7 +391,7 @@ func (w *world) able() {
 			ClusterVersion string `json:"cluster_version"`
 		}
 		err := w.c.Nodes[0].CtlJSON(&st, "status")
-		return err == nil && st.ClusterVersion == "0.3", fmt.Sprint(st.ClusterVersion, err)
+		return err == nil && st.ClusterVersion == "0.4", fmt.Sprint(st.ClusterVersion, err)
 	})
 	for _, n := range w.c.Nodes {
 		client := connect(t, n)
