@@ -4,7 +4,7 @@ DESTDIR ?=
 BUILD ?= build
 CC ?= cc
 GO ?= $(firstword $(wildcard /usr/lib/go-1.23/bin/go) go)
-VERSION := 0.3.0
+VERSION := 0.4.0
 
 # Those of the packages too: what is tested is what is installed.
 CFLAGS ?= -O2 -g -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2

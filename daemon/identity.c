@@ -530,11 +530,18 @@ done:
     return 0;
 }
 
+uint32_t identity_format_for(uint32_t cluster_version)
+{
+    if (cluster_version >= VERSION_0_4)
+        return IDENTITY_FORMAT_0_4;
+    return cluster_version >= VERSION_0_3 ? IDENTITY_FORMAT_0_3 : IDENTITY_FORMAT_NEW;
+}
+
 int identity_reach(const struct config *c, uint32_t cluster_version, struct identity *id, char *ret_text, size_t text_size)
 {
-    if (cluster_version < VERSION_0_3 || id->format >= IDENTITY_FORMAT)
+    if (cluster_version < VERSION_0_3 || id->format >= identity_format_for(cluster_version))
         return 0;
-    id->format = IDENTITY_FORMAT;
+    id->format = identity_format_for(cluster_version);
     return identity_create(c, id, ret_text, text_size);
 }
 

@@ -13,10 +13,12 @@
 #include "base/bytes.h"
 #include "daemon/config.h"
 
-/* 1 has no data, instance and begin. 3 has the same lines as 2: it says that the cluster's version has reached 0.3, whose data
- * older programs would misread and damage; they refuse the directory by this number. */
-#define IDENTITY_FORMAT 3
-#define IDENTITY_FORMAT_NEW 2 /* of a directory until then */
+/* Format 1 has no data, instance and begin. Later formats have the same lines as format 2. They say which version the cluster
+ * has reached: older programs would misread and damage its data, and refuse the directory because of this number. */
+#define IDENTITY_FORMAT_NEW 2 /* of a directory until the cluster's version is 0.3 */
+#define IDENTITY_FORMAT_0_3 3
+#define IDENTITY_FORMAT_0_4 4
+#define IDENTITY_FORMAT IDENTITY_FORMAT_0_4 /* the newest */
 #define IDENTITY_MAX_BYTES 4096
 
 struct identity {
@@ -61,6 +63,8 @@ uint64_t identity_former_cluster(const struct identity *id);
 uint64_t identity_new_instance(void);
 /* Writes the identity, durably: of a new member, or another one in the place of the old. */
 int identity_create(const struct config *c, const struct identity *id, char *ret_text, size_t text_size);
+/* The format of a directory that holds data of that cluster version. */
+uint32_t identity_format_for(uint32_t cluster_version);
 /* Before data of that cluster version come into the directory: *id gets the format that belongs to them, and is
  * written if that is another one. */
 int identity_reach(const struct config *c, uint32_t cluster_version, struct identity *id, char *ret_text, size_t text_size);

@@ -183,8 +183,10 @@ static int run(const struct config *c, struct backup_in *etcd, char *ret_text, s
         remove_directory(scratch);
     if (rc < 0 && begun)
         remove_left(c, "store", left, sizeof(left)); /* the mark stays: no node shall begin an empty cluster there */
-    if (rc == 0) /* last: without it the directory is no node's */
+    if (rc == 0) { /* last: without it the directory is no node's */
+        id.format = identity_format_for(info.needs_version);
         rc = identity_create(c, &id, ret_text, text_size);
+    }
     if (rc == 0)
         snprintf(ret_text, text_size, "restored %s: member %016llx of the new cluster %016llx in %s, revision %lld",
                  c->restore, (unsigned long long)id.member_id, (unsigned long long)id.cluster_id, c->data_dir,

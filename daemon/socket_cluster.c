@@ -1,5 +1,6 @@
 /* What front ends ask besides proposals and barriers: leases, members, maintenance. */
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "daemon/socket_impl.h"
@@ -155,15 +156,21 @@ static int take_member(struct socket_conn *c, uint64_t tag, struct slice payload
     return 0;
 }
 
-/* The tools of 0.2 would save such a checkpoint, look at it, and end with "Protocol not supported". */
-static bool is_too_new(const struct socket_conn *c, const struct socket_maintain *m)
+/* An older tool would save a checkpoint that it cannot read, and then fail without naming the remedy. */
+static bool refuse_older_tool(struct socket_conn *c, uint64_t tag, const struct socket_maintain *m)
 {
     struct node_status s;
+    char text[128];
 
-    if (m->op != SOCKET_MAINTAIN_CHECKPOINT || m->arg >= VERSION_0_3)
+    if (m->op != SOCKET_MAINTAIN_CHECKPOINT || m->arg >= APPLY_VERSION)
         return false;
     node_status(c->s->o.node, &s);
-    return s.cluster_version >= VERSION_0_3;
+    if (s.cluster_version < VERSION_0_3 || m->arg >= s.cluster_version)
+        return false;
+    snprintf(text, sizeof(text), "the data of this cluster are of version %u.%u, which this program cannot read. Use quorumctl "
+             "%u.%u", s.cluster_version >> 16, s.cluster_version & 0xffff, s.cluster_version >> 16, s.cluster_version & 0xffff);
+    socket_conn_refuse(c, tag, text);
+    return true;
 }
 
 static int take_maintain(struct socket_conn *c, uint64_t tag, struct slice payload)
@@ -174,11 +181,8 @@ static int take_maintain(struct socket_conn *c, uint64_t tag, struct slice paylo
 
     if (rc < 0)
         return rc;
-    if (is_too_new(c, &m)) {
-        socket_conn_refuse(c, tag, "the data of this cluster are of version 0.3, which this program cannot read. Use quorumctl "
-                                   "0.3");
+    if (refuse_older_tool(c, tag, &m))
         return 0;
-    }
     if (!socket_has_room(c, 0)) {
         c->s->counters.too_many++;
         send_maintain(c, tag, STATUS_TOO_MANY_REQUESTS, 0, "");

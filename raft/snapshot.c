@@ -230,7 +230,11 @@ static void install_run(struct work *w)
     struct checkpoint_info info;
     uint64_t epoch;
 
-    s->rc = checkpoint_adopt(n->store_dir, s->path, &info);
+    s->rc = 0;
+    if (s->info.needs_version != 0 && n->callbacks.on_version != NULL) /* older programs must refuse the directory from now on */
+        s->rc = n->callbacks.on_version(n->callbacks.ctx, s->info.needs_version);
+    if (s->rc == 0)
+        s->rc = checkpoint_adopt(n->store_dir, s->path, &info);
     if (s->rc == 0)
         s->rc = checkpoint_install(n->store_dir, info.path, n->config.data_id, &epoch);
 }

@@ -170,7 +170,7 @@ static int read_image(const char *path, struct checkpoint_info *info, struct byt
         info->revision = meta.revision;
         info->compacted = meta.compacted;
         info->membership_index = meta.membership_index;
-        info->is_0_3 = meta.cluster_version >= VERSION_0_3;
+        info->needs_version = meta.cluster_version >= VERSION_0_3 ? meta.cluster_version : 0;
         checkpoint_trailer_encode(info, meta.membership, trailer);
         rc = bytes_status(trailer);
     }

@@ -35,7 +35,7 @@ struct checkpoint_info {
     uint64_t bytes;       /* of the file */
     uint64_t image_bytes; /* of LMDB's part */
     uint32_t crc;         /* CRC-32C of that part as it stands in the file */
-    bool is_0_3;          /* the cluster's version was 0.3 or later */
+    uint32_t needs_version; /* the oldest program that may read it, as APPLY_VERSION; 0: any */
     bool packed;          /* it is compressed: */
     uint64_t packed_bytes;
     uint32_t image_crc;   /* of LMDB's part itself */

@@ -101,6 +101,30 @@ int checkpoint_room(const char *dir, uint64_t bytes)
 
 /* ---- the trailer ---- */
 
+/* Each version of the cluster has its own format numbers, so that older programs refuse data that they would misread. */
+static const struct format {
+    uint32_t needs_version;
+    bool packed;
+} formats[] = {
+    [1] = {0, false},
+    [2] = {VERSION_0_3, true},
+    [3] = {VERSION_0_3, false},
+    [4] = {VERSION_0_4, false},
+    [5] = {VERSION_0_4, true},
+};
+#define FORMAT_NEWEST (sizeof(formats) / sizeof(formats[0]) - 1)
+_Static_assert(APPLY_VERSION == VERSION_0_4, "a new version needs format numbers");
+
+static uint32_t format_of(const struct checkpoint_info *info)
+{
+    uint32_t format = 1;
+
+    while (format < FORMAT_NEWEST &&
+           (formats[format].packed != info->packed || formats[format].needs_version < info->needs_version))
+        format++;
+    return format;
+}
+
 void checkpoint_trailer_encode(const struct checkpoint_info *info, struct slice membership, struct bytes *out)
 {
     size_t begin = out->len;
@@ -125,7 +149,7 @@ void checkpoint_trailer_encode(const struct checkpoint_info *info, struct slice 
     len = (uint32_t)(out->len - begin) + CHECKPOINT_FOOT_BYTES;
     bytes_u32(out, 0);
     bytes_u32(out, len);
-    bytes_u32(out, info->packed ? CHECKPOINT_FORMAT_PACKED : info->is_0_3 ? CHECKPOINT_FORMAT_0_3 : CHECKPOINT_FORMAT);
+    bytes_u32(out, format_of(info));
     bytes_raw(out, MAGIC, 8);
     if (bytes_status(out) == 0)
         bytes_u32(out, crc32c(0, out->data + begin, len - 4));
@@ -135,11 +159,12 @@ static int trailer_decode(struct slice trailer, uint64_t file_bytes, struct chec
                           struct slice *ret_membership)
 {
     struct reader r = reader_make(slice_make(trailer.data, trailer.len - CHECKPOINT_FOOT_BYTES));
+    const struct format *format = &formats[get_le32(trailer.data + trailer.len - 16)]; /* load_trailer() has checked it */
     uint64_t crc, image_crc, stored;
 
     info->bytes = file_bytes;
-    info->packed = get_le32(trailer.data + trailer.len - 16) == CHECKPOINT_FORMAT_PACKED;
-    info->is_0_3 = get_le32(trailer.data + trailer.len - 16) != CHECKPOINT_FORMAT; /* others are not compressed */
+    info->packed = format->packed;
+    info->needs_version = format->needs_version;
     stored = reader_u64(&r);
     crc = reader_u64(&r);
     info->crc = (uint32_t)crc;
@@ -241,8 +266,10 @@ static int load_trailer(int fd, uint64_t *ret_file_bytes, uint8_t **ret_trailer,
     rc = read_at(fd, end - len, trailer, len);
     if (rc == 0 && crc32c(0, trailer, len - 4) != get_le32(trailer + len - 4))
         rc = -EUCLEAN;
-    if (rc == 0 && (get_le32(foot + 8) < CHECKPOINT_FORMAT || get_le32(foot + 8) > CHECKPOINT_FORMAT_0_3))
-        rc = get_le32(foot + 8) > CHECKPOINT_FORMAT_0_3 ? -EPROTONOSUPPORT : -EUCLEAN;
+    if (rc == 0 && get_le32(trailer + len - 16) == 0)
+        rc = -EUCLEAN;
+    if (rc == 0 && get_le32(trailer + len - 16) > FORMAT_NEWEST)
+        rc = -EPROTONOSUPPORT;
     if (rc < 0) {
         free(trailer);
         return rc;

@@ -10,9 +10,6 @@
 
 #include "store/checkpoint.h"
 
-#define CHECKPOINT_FORMAT 1
-#define CHECKPOINT_FORMAT_PACKED 2
-#define CHECKPOINT_FORMAT_0_3 3 /* as 1, of a cluster of that version: programs of 0.2 refuse it, or would misread it */
 #define CHECKPOINT_FOOT_BYTES 24
 #define SNAPSHOT_BLOCK_BYTES 512 /* what etcd's clients keep of Maintenance.Snapshot: */
 #define SNAPSHOT_DIGEST_BYTES 32 /* so many bytes behind a multiple of that */

@@ -41,7 +41,7 @@ struct clients {
     struct client at[MAX_CLIENTS];
     int n;
     bool stopped;
-    bool stages;    /* some content before its put; the cluster has version 0.3 then */
+    bool stages;    /* some content before its put; the cluster has this program's version then */
     unsigned think; /* ms between two requests of a client */
 };
 
@@ -223,7 +223,7 @@ static struct slice parts_of(struct slice value, struct bytes *parts)
 static void next_step(struct request *q)
 {
     struct world *w = q->world;
-    struct command cmd = {.kind = COMMAND_CLUSTER_VERSION, .cluster_version.version = VERSION_0_3}; /* no member publishes its own */
+    struct command cmd = {.kind = COMMAND_CLUSTER_VERSION, .cluster_version.version = APPLY_VERSION}; /* no member publishes it */
     struct op op = {.kind = OP_PUT};
     struct sim_node *s = &w->nodes[rng_below(&w->rng, (uint64_t)w->n_nodes)];
     struct bytes padded, parts;

@@ -253,7 +253,7 @@ static void the_initial_flags_count_at_the_first_start(void **state)
     expect_taken(f);
 }
 
-/* Programs of 0.2 know formats up to 2. */
+/* Programs of 0.2 know formats up to 2, and programs of 0.3 up to 3. */
 static void from_version_0_3_on_older_programs_refuse_it(void **state)
 {
     struct fixture *f = *state;
@@ -269,6 +269,10 @@ static void from_version_0_3_on_older_programs_refuse_it(void **state)
     assert_int_equal(identity_reach(&f->c, VERSION_0_3, &id, f->text, sizeof(f->text)), 0);
     assert_int_equal(identity_check(&f->c, &again, &is_new, f->text, sizeof(f->text)), 0);
     assert_int_equal(again.format, 3);
+    assert_int_equal(identity_reach(&f->c, VERSION_0_4, &id, f->text, sizeof(f->text)), 0);
+    assert_int_equal(identity_reach(&f->c, VERSION_0_3, &id, f->text, sizeof(f->text)), 0); /* an older checkpoint */
+    assert_int_equal(identity_check(&f->c, &again, &is_new, f->text, sizeof(f->text)), 0);
+    assert_int_equal(again.format, 4);
     id.format = 2;
     again.format = 2;
     assert_memory_equal(&id, &again, sizeof(id));
@@ -278,7 +282,7 @@ static void directories_of_others_are_refused(void **state)
 {
     struct fixture *f = *state;
     struct identity id = {2, f->c.cluster_id, f->c.members[0].id, f->c.cluster_id, 7, false, "default"};
-    char newer[256] = "quorumfs-data 4\nwhatever it says then\n";
+    char newer[256] = "quorumfs-data 5\nwhatever it says then\n";
     struct bytes b;
 
     assert_int_equal(identity_prepare(&f->c, -1, -1, f->text, sizeof(f->text)), 0);

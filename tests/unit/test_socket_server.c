@@ -698,6 +698,17 @@ static void a_checkpoint_of_newer_data_than_the_tool_reads_is_refused(void **sta
     expect_closed(w);
 }
 
+static void a_tool_of_0_3_gets_no_checkpoint_of_0_4(void **state)
+{
+    struct world *w = *state;
+
+    greet(w);
+    w->node.cluster_version = VERSION_0_4;
+    put_maintain(w, 7, SOCKET_MAINTAIN_CHECKPOINT, VERSION_0_3);
+    assert_true(slice_has_prefix(expect(w, SOCKET_REFUSED, 7), slice_from_str("the data of this cluster are of version 0.4")));
+    expect_closed(w);
+}
+
 static void an_end_cancels_the_services_too(void **state)
 {
     struct world *w = *state;
@@ -955,6 +966,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(leases_are_passed_on_and_answered, set_up, tear_down),
         cmocka_unit_test_setup_teardown(changes_of_members_and_maintenance_are_passed_on_and_answered, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_checkpoint_of_newer_data_than_the_tool_reads_is_refused, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_tool_of_0_3_gets_no_checkpoint_of_0_4, set_up, tear_down),
         cmocka_unit_test_setup_teardown(an_end_cancels_the_services_too, set_up, tear_down),
         cmocka_unit_test_setup_teardown(who_breaks_a_rule_is_disconnected, set_up, tear_down),
         cmocka_unit_test_setup_teardown(another_version_is_refused_with_a_text, set_up, tear_down),

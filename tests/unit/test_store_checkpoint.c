@@ -771,10 +771,12 @@ static uint32_t format_in(const char *path)
     return get_le32(format);
 }
 
-/* They know format 1 alone. */
-static void programs_of_0_2_refuse_one_of_a_later_cluster(void **state)
+/* Programs of 0.2 know format 1 alone, and programs of 0.3 the formats up to 3. */
+static void older_programs_refuse_one_of_a_later_cluster(void **state)
 {
     struct checkpoint_info info;
+    atomic_bool canceled = false;
+    uint64_t done;
     struct fixture f;
 
     begin(&f);
@@ -784,7 +786,18 @@ static void programs_of_0_2_refuse_one_of_a_later_cluster(void **state)
     fixture_apply(&f, (struct command){.kind = COMMAND_CLUSTER_VERSION, .cluster_version.version = VERSION_0_3});
     assert_int_equal(0, checkpoint_write(f.store, &info));
     assert_int_equal(3, format_in(info.path));
+    done = info.applied_index - 1;
+    assert_int_equal(1, checkpoint_pack(f.store_dir, &done, &canceled));
+    assert_int_equal(2, format_in(info.path));
     assert_int_equal(0, checkpoint_verify(info.path, &info));
+    assert_int_equal(VERSION_0_3, info.needs_version);
+    fixture_apply(&f, (struct command){.kind = COMMAND_CLUSTER_VERSION, .cluster_version.version = VERSION_0_4});
+    assert_int_equal(0, checkpoint_write(f.store, &info));
+    assert_int_equal(4, format_in(info.path));
+    assert_int_equal(1, checkpoint_pack(f.store_dir, &done, &canceled));
+    assert_int_equal(5, format_in(info.path));
+    assert_int_equal(0, checkpoint_verify(info.path, &info));
+    assert_int_equal(VERSION_0_4, info.needs_version);
     end(&f);
 }
 
@@ -1054,7 +1067,7 @@ int main(void)
         cmocka_unit_test(a_lost_environment_is_made_again),
         cmocka_unit_test(another_clusters_is_refused),
         cmocka_unit_test(an_installed_one_takes_over),
-        cmocka_unit_test(programs_of_0_2_refuse_one_of_a_later_cluster),
+        cmocka_unit_test(older_programs_refuse_one_of_a_later_cluster),
         cmocka_unit_test(a_restored_one_is_another_clusters),
         cmocka_unit_test(on_a_full_disk_the_new_one_takes_the_place_of_the_old),
         cmocka_unit_test(leftovers_are_removed),

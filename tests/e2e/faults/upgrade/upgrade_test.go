@@ -24,22 +24,20 @@ import (
 	"quorumfs.test/e2e/cluster"
 )
 
-// The last commits of versions 0.1 and 0.2.
+// The last commits of versions 0.1, 0.2 and 0.3.
 const (
 	firstVersion  = "2f3ad31"
 	secondVersion = "978decd"
+	thirdVersion  = "e8c15d8"
 )
 
 func TestMain(m *testing.M) { cluster.Main(m) }
 
-// oldBuild is the directory of the programs of an earlier version: $QUORUMFS_OLD_BUILD or $QUORUMFS_OLD_BUILD_02, or built from the
-// repository's history.
+// oldBuild is the directory of the programs of an earlier version: $QUORUMFS_OLD_BUILD, $QUORUMFS_OLD_BUILD_02 or
+// $QUORUMFS_OLD_BUILD_03, or built from the repository's history.
 func oldBuild(t *testing.T, commit string) string {
 	t.Helper()
-	variable := "QUORUMFS_OLD_BUILD"
-	if commit == secondVersion {
-		variable += "_02"
-	}
+	variable := "QUORUMFS_OLD_BUILD" + map[string]string{secondVersion: "_02", thirdVersion: "_03"}[commit]
 	if dir := os.Getenv(variable); dir != "" {
 		if _, err := os.Stat(filepath.Join(dir, "quorumfsd")); err != nil {
 			t.Fatalf("%s: %v", variable, err)
@@ -130,11 +128,48 @@ func (w *world) noWayBack(n *cluster.Node) {
 	}
 	n.Programs = w.first
 	n.Spawn()
-	if status := n.Wait(); status != 1 || !strings.Contains(n.LastLog(), "of a newer format than this program knows") {
+	refused := 1
+	if w.commit == thirdVersion {
+		refused = 2 // from 0.3 on, the status of errors that a restart does not mend
+	}
+	if status := n.Wait(); status != refused || !strings.Contains(n.LastLog(), "a newer format than this") {
 		w.t.Fatalf("%s of the first version ends with status %d on data of this one:\n%s", n.Name, status, n.LastLog())
 	}
 	n.Programs = ""
 	n.Start()
+}
+
+// oldTool runs quorumctl of the earlier version.
+func (w *world) oldTool(n *cluster.Node, args ...string) (string, error) {
+	out, err := exec.Command(filepath.Join(w.first, "quorumctl"), append([]string{"--socket", n.Socket()}, args...)...).CombinedOutput()
+	return string(out), err
+}
+
+// oldBackups checks that version 0.3 saves and restores backups of an upgraded member until the cluster's version rises, and that
+// it refuses them afterwards with a message that names the cause.
+func (w *world) oldBackups(n *cluster.Node, risen bool) {
+	w.t.Helper()
+	if w.commit != thirdVersion {
+		return
+	}
+	t, dir := w.t, cluster.TempDir(w.t)
+	expect := func(cause string, args ...string) {
+		t.Helper()
+		if out, err := w.oldTool(n, args...); (err != nil) != risen || risen && !strings.Contains(out, cause) {
+			t.Fatalf("%v of version 0.3: %v\n%s", args, err, out)
+		}
+	}
+	expect("Use quorumctl 0.4", "snapshot", "save", filepath.Join(dir, "by-old"))
+	for _, format := range []string{"quorumfs", "etcd"} {
+		backup := filepath.Join(dir, format)
+		n.MustCtl("snapshot", "save", "--format", format, backup)
+		expect("newer", "snapshot", "restore", backup, "--data-dir", backup+".old")
+		n.MustCtl("snapshot", "restore", backup, "--data-dir", backup+".new")
+		identity, err := os.ReadFile(filepath.Join(backup+".new", "identity"))
+		if err != nil || bytes.HasPrefix(identity, []byte("quorumfs-data 4\n")) != risen {
+			t.Fatalf("the identity of a restored directory: %q %v", identity, err)
+		}
+	}
 }
 
 // watch sees every put of the writers, through all that happens.
@@ -503,6 +538,7 @@ func (w *world) end() {
 
 func TestRollingUpgrade(t *testing.T)       { testRollingUpgrade(t, firstVersion) }
 func TestRollingUpgradeFrom02(t *testing.T) { testRollingUpgrade(t, secondVersion) }
+func TestRollingUpgradeFrom03(t *testing.T) { testRollingUpgrade(t, thirdVersion) }
 
 func testRollingUpgrade(t *testing.T, commit string) {
 	w := start(t, commit, true)
@@ -516,6 +552,7 @@ func testRollingUpgrade(t *testing.T, commit string) {
 	first := c.Follower()
 	w.replace(first, "")
 	w.mixed()
+	w.oldBackups(first, false)
 
 	// It did not please: back to the first version, and later on once more.
 	w.replace(first, w.first)
@@ -548,6 +585,7 @@ func testRollingUpgrade(t *testing.T, commit string) {
 	w.able()
 	w.end()
 
+	w.oldBackups(c.Follower(), true)
 	w.noWayBack(c.Follower())
 
 	// As everybody now: a fourth, and a start after the power was gone.
