@@ -1,5 +1,8 @@
 /* Writing: each level of a tree fills one page and hands its first key and number to the level above when it is full. So
- * a tree of any size takes one page of each level in memory. */
+ * a tree of any size takes one page of each level in memory.
+ *
+ * bbolt requires at least two children in every branch page, and any page may turn out to be the last of its level. So a full
+ * branch page leaves its last child to the next page, which then begins with two. */
 #include <errno.h>
 #include <stdlib.h>
 
@@ -7,6 +10,8 @@
 #include "etcdfile/page.h"
 
 #define VALUE_MAX_BYTES (BOLT_PAGE_MAX_BYTES - 2 * BOLT_PAGE_BYTES - BOLT_KEY_MAX_BYTES)
+
+#define BRANCH_MIN_ITEMS 2
 
 struct item {
     uint32_t key_bytes, value_bytes;
@@ -57,7 +62,7 @@ static void put_page_head(struct bytes *out, uint64_t number, uint16_t kind, uin
     bytes_u32(out, more_pages);
 }
 
-/* Writes the page that level l has filled; its number. */
+/* Writes the page that level l has filled, and returns its number. */
 static uint64_t flush(struct bolt_tree *t, struct bolt_level *l, bool is_leaf)
 {
     struct bytes *out = &t->w->out;
@@ -107,14 +112,37 @@ static void hand_up(struct bolt_tree *t, unsigned level)
     bytes_reset(&l->data);
 }
 
+/* Writes a full branch page without its last child, which becomes the first one of the next page. */
+static void split_branch(struct bolt_tree *t, unsigned level)
+{
+    struct bolt_level *l = &t->levels[level];
+    struct item last;
+    struct bytes key;
+
+    l->count--;
+    memcpy(&last, l->items.data + l->count * sizeof(last), sizeof(last));
+    l->data.len -= last.key_bytes;
+    bytes_init(&key);
+    bytes_raw(&key, l->data.data + l->data.len, last.key_bytes);
+    hand_up(t, level);
+    if (bytes_status(&key) == 0)
+        add(t, level, bytes_slice(&key), slice_make(NULL, 0), last.page);
+    else
+        t->w->status = -ENOMEM;
+    bytes_fini(&key);
+}
+
 static void add(struct bolt_tree *t, unsigned level, struct slice key, struct slice value, uint64_t page)
 {
     struct bolt_level *l = &t->levels[level];
     const struct item item = {(uint32_t)key.len, (uint32_t)value.len, page};
     const size_t items_bytes = PAGE_HEAD_BYTES + (size_t)(l->count + 1) * PAGE_ITEM_BYTES;
+    const bool is_full = items_bytes + l->data.len + key.len + value.len > BOLT_PAGE_BYTES;
 
-    if (l->count > 0 && items_bytes + l->data.len + key.len + value.len > BOLT_PAGE_BYTES)
+    if (is_full && level == 0 && l->count > 0)
         hand_up(t, level);
+    else if (is_full && level > 0 && l->count > BRANCH_MIN_ITEMS) /* with fewer children it continues in the following pages */
+        split_branch(t, level);
     bytes_raw(&l->items, &item, sizeof(item));
     bytes_append(&l->data, key);
     bytes_append(&l->data, value);

@@ -8,6 +8,7 @@
 #include <cmocka.h>
 
 #include "etcdfile/bolt.h"
+#include "etcdfile/page.h"
 #include "etcdfile/rows.h"
 #include "proto/etcd.h"
 
@@ -186,12 +187,75 @@ static void what_is_written_reads_back(void **state)
     bolt_writer_fini(&w);
 }
 
+/* Writes a bucket of that many rows, checks its branch pages and reads it back. */
+static void check_branches(size_t rows, size_t key_bytes, size_t value_bytes)
+{
+    struct bolt_name name = {"key", 0};
+    uint8_t *row = calloc(1, key_bytes + value_bytes);
+    struct bolt_source source;
+    struct bolt_cursor *c;
+    struct slice key, value;
+    struct bolt_writer w;
+    struct bolt_tree t;
+    struct bytes all;
+    struct file f;
+    struct bolt b;
+    uint64_t root;
+
+    if (row == NULL)
+        abort();
+    bolt_writer_init(&w);
+    bolt_tree_init(&t, &w);
+    for (size_t i = 0; i < rows; i++) {
+        put_be32(row, (uint32_t)i);
+        bolt_tree_add(&t, slice_make(row, key_bytes), slice_make(row + key_bytes, value_bytes));
+    }
+    name.root = bolt_tree_end(&t);
+    root = bolt_writer_end(&w, &name, 1);
+    assert_int_equal(w.status, 0);
+    bytes_init(&all);
+    bolt_head(root, w.next_page, &all);
+    bytes_append(&all, bytes_slice(&w.out));
+    for (size_t at = 0; at < all.len; at += (1 + (size_t)get_le32(all.data + at + 12)) * BOLT_PAGE_BYTES)
+        if (get_le16(all.data + at + 8) == PAGE_BRANCH && get_le16(all.data + at + 10) < 2)
+            fail_msg("%zu rows with keys of %zu bytes: page %zu has one child", rows, key_bytes, at / BOLT_PAGE_BYTES);
+    f = (struct file){all.data, all.len};
+    source = source_of(&f);
+    assert_int_equal(bolt_open(&b, &source), 0);
+    assert_int_equal(bolt_bucket(&b, slice_from_str("key"), &c), 0);
+    for (size_t i = 0; i < rows; i++) {
+        assert_int_equal(bolt_next(c, &key, &value), 1);
+        assert_int_equal(get_be32(key.data), i);
+    }
+    assert_int_equal(bolt_next(c, &key, &value), 0);
+    bolt_cursor_free(c);
+    bytes_fini(&all);
+    bolt_tree_fini(&t);
+    bolt_writer_fini(&w);
+    free(row);
+}
+
+/* bbolt panics when it rebalances a page whose parent has no other child. Long keys make deep trees of few rows. */
+static void every_branch_page_has_two_children(void **state)
+{
+    for (size_t rows = 0; rows <= 260; rows++) {
+        check_branches(rows, 17, 3000);
+        check_branches(rows, 900, 2000);
+    }
+    for (size_t rows = 0; rows <= 40; rows++) {
+        check_branches(rows, 1500, 0);
+        check_branches(rows, 3000, 0);
+        check_branches(rows, BOLT_KEY_MAX_BYTES, 0);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_file_of_etcd_has_its_revisions),
         cmocka_unit_test(a_damaged_file_is_an_error_with_its_place),
         cmocka_unit_test(what_is_written_reads_back),
+        cmocka_unit_test(every_branch_page_has_two_children),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
