@@ -109,14 +109,14 @@ static int put_row(struct store_batch *b, MDB_dbi table, struct slice name)
         return -E2BIG;
     put_le32(out->data, row_crc(&key, out->data + ROW_CRC_BYTES, out->len - ROW_CRC_BYTES));
     val = (MDB_val){out->len, out->data};
-    return err_from_mdb(mdb_put(b->snap.txn, table, &key, &val, 0));
+    return table_put(b->snap.txn, table, &key, &val);
 }
 
 static int delete_row(struct store_batch *b, MDB_dbi table, struct slice name)
 {
     MDB_val key = name_key(name);
 
-    return err_from_mdb(mdb_del(b->snap.txn, table, &key, NULL));
+    return table_del(b->snap.txn, table, &key);
 }
 
 int auth_row_each_name(struct snap *p, MDB_dbi table, store_auth_name_fn emit, void *ctx)

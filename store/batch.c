@@ -33,6 +33,7 @@ int store_batch_begin(struct store *s, struct store_batch **ret_batch)
     rc = err_from_mdb(mdb_txn_begin(s->env, NULL, 0, &b->snap.txn));
     if (rc == 0) {
         s->in_batch = true;
+        sums_begin_batch(&s->sums);
         rc = state_load(b->snap.txn, s->main, &b->snap.state, NULL);
     }
     if (rc == 0)
@@ -62,6 +63,7 @@ void store_batch_abort(struct store_batch *b)
     if (b->snap.txn != NULL) {
         mdb_txn_abort(b->snap.txn);
         b->snap.store->in_batch = false;
+        sums_undo_batch(&b->snap.store->sums);
         session_unload(b->snap.store);
     }
     free(b);
@@ -89,6 +91,9 @@ int store_batch_commit(struct store_batch *b)
 
     if (rc == 0)
         rc = store_batch_compact(b, STORE_COMPACT_BATCH_ROWS, &more);
+    b->snap.state.summed = 1;
+    if (rc == 0)
+        rc = sums_save(&s->sums, b->snap.txn, s->main);
     if (rc == 0)
         rc = state_save(b->snap.txn, s->main, &b->snap.state);
     if (rc < 0) {
@@ -105,6 +110,7 @@ int store_batch_commit(struct store_batch *b)
             s->failed = true;
             store_distrust(s);
         }
+        sums_undo_batch(&s->sums);
         session_unload(s);
     }
     free(b);

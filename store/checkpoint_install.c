@@ -40,7 +40,7 @@ static int remove_rows(MDB_txn *txn, MDB_dbi main_dbi, const char *prefix)
         rc = err_from_mdb(mdb_cursor_get(cursor, &key, &val, MDB_SET_RANGE));
         if (rc < 0 || key.mv_size < strlen(prefix) || memcmp(key.mv_data, prefix, strlen(prefix)) != 0)
             break;
-        rc = err_from_mdb(mdb_cursor_del(cursor, 0));
+        rc = table_del_at(cursor, &key, &val);
         if (rc < 0)
             break;
     }
@@ -57,6 +57,8 @@ static int restore_rows(MDB_txn *txn, MDB_dbi main_dbi, struct slice membership)
     if (rc < 0)
         return rc;
     state.membership_index = state.applied_index;
+    state.summed = 0; /* the rows below change without their sums */
+    state.digest = 0; /* a new cluster begins its own */
     rc = remove_rows(txn, main_dbi, "member/");
     if (rc == 0)
         rc = remove_rows(txn, main_dbi, "removed/");

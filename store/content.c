@@ -138,7 +138,7 @@ static int put_piece(struct snap *p, struct rev begin, uint32_t piece, struct sl
         memcpy(row + ROW_CRC_BYTES, old.data, old.len);
     memcpy(row + ROW_CRC_BYTES + old.len, more.data, more.len);
     put_le32(row, row_crc(&key, row + ROW_CRC_BYTES, old.len + more.len));
-    return err_from_mdb(mdb_put(p->txn, p->store->content, &key, &val, 0));
+    return table_put(p->txn, p->store->content, &key, &val);
 }
 
 int content_append(struct snap *p, struct rev begin, uint64_t len, struct slice more, bool *ret_added)
@@ -209,14 +209,14 @@ static int put_users(struct snap *p, struct rev begin, const struct users *users
 
     piece_key(key_bytes, begin, 0);
     if (users->more == 0 && !users->owner_gone) {
-        rc = err_from_mdb(mdb_del(p->txn, p->store->content, &key, NULL));
+        rc = table_del(p->txn, p->store->content, &key);
         return rc == -ENOENT ? 0 : rc;
     }
     row[ROW_CRC_BYTES] = ROW_FORMAT;
     row[ROW_CRC_BYTES + 1] = users->owner_gone;
     put_le64(row + ROW_CRC_BYTES + 2, users->more);
     put_le32(row, row_crc(&key, row + ROW_CRC_BYTES, sizeof(row) - ROW_CRC_BYTES));
-    return err_from_mdb(mdb_put(p->txn, p->store->content, &key, &val, 0));
+    return table_put(p->txn, p->store->content, &key, &val);
 }
 
 int content_share(struct snap *p, struct rev begin)
@@ -243,7 +243,7 @@ static int delete_all(struct snap *p, struct rev begin)
     piece_key(key_bytes, begin, 0);
     rc = err_from_mdb(mdb_cursor_get(cursor, &key, &val, MDB_SET_RANGE));
     while (rc == 0 && key.mv_size >= BEGIN_BYTES && memcmp(key.mv_data, key_bytes, BEGIN_BYTES) == 0) {
-        rc = err_from_mdb(mdb_cursor_del(cursor, 0));
+        rc = table_del_at(cursor, &key, &val);
         if (rc == 0)
             rc = err_from_mdb(mdb_cursor_get(cursor, &key, &val, MDB_NEXT)); /* the one that took its place */
     }

@@ -131,7 +131,7 @@ int dir_time_put(struct apply *a, uint64_t ino, bool implicit, const struct dir_
     put_le64(row + ROW_CRC_BYTES + 1, (uint64_t)time->time_ns);
     put_le64(row + ROW_CRC_BYTES + 9, (uint64_t)time->revision);
     put_le32(row, row_crc(&k.val, row + ROW_CRC_BYTES, sizeof(row) - ROW_CRC_BYTES));
-    return err_from_mdb(mdb_put(p->txn, p->store->dir_times, &k.val, &val, 0));
+    return table_put(p->txn, p->store->dir_times, &k.val, &val);
 }
 
 /* The command that is applied changes the directory; once is enough. */
@@ -154,7 +154,7 @@ int dir_time_forget(struct apply *a, uint64_t ino, bool implicit)
     if (!snap_cluster_reached(a->snap, VERSION_0_3))
         return 0;
     make_key(&k, ino, implicit);
-    rc = err_from_mdb(mdb_del(a->snap->txn, a->snap->store->dir_times, &k.val, NULL));
+    rc = table_del(a->snap->txn, a->snap->store->dir_times, &k.val);
     if (rc == 0)
         usage_rows(&a->snap->state.usage, -USAGE_DIR_TIME_BYTES);
     return rc == -ENOENT ? 0 : rc;

@@ -53,7 +53,19 @@ static int open_env(struct store *s, const char *dir, const struct store_options
     flags |= (s->flags & STORE_WRITER) != 0 ? 0 : MDB_RDONLY;
     /* Without the sync of LMDB's meta page a crash of the machine may undo the last batch, whole: the log has it. */
     flags |= (s->flags & (STORE_NOSYNC | STORE_UNSYNCED)) != 0 ? MDB_NOSYNC : MDB_NOMETASYNC;
-    return rc == 0 ? env_open(path, flags, options->map_bytes, &s->env) : rc;
+    if (rc == 0)
+        rc = env_open(path, flags, options->map_bytes, &s->env);
+    return rc == 0 ? err_from_mdb(mdb_env_set_userctx(s->env, s)) : rc; /* for table.c */
+}
+
+/* Every table that is opened here has sums, and is scrubbed. */
+static int open_table(struct store *s, MDB_txn *txn, const char *name, unsigned flags, MDB_dbi *ret_dbi)
+{
+    int rc = err_from_mdb(mdb_dbi_open(txn, name, flags, ret_dbi));
+
+    if (rc == 0)
+        s->sums.names[*ret_dbi] = name != NULL ? name : "main";
+    return rc;
 }
 
 static int open_tables(struct store *s, MDB_txn *txn, unsigned flags)
@@ -65,10 +77,10 @@ static int open_tables(struct store *s, MDB_txn *txn, unsigned flags)
         {"keys", &s->keys}, {"gone", &s->gone},     {"dirs", &s->dirs},
         {"log", &s->log},   {"layers", &s->layers}, {"sessions", &s->sessions},
     };
-    int rc = err_from_mdb(mdb_dbi_open(txn, NULL, 0, &s->main));
+    int rc = open_table(s, txn, NULL, 0, &s->main);
 
     for (size_t i = 0; rc == 0 && i < sizeof(tables) / sizeof(tables[0]); i++)
-        rc = err_from_mdb(mdb_dbi_open(txn, tables[i].name, flags, tables[i].dbi));
+        rc = open_table(s, txn, tables[i].name, flags, tables[i].dbi);
     return rc;
 }
 
@@ -88,7 +100,7 @@ static int open_later_tables(struct store *s, MDB_txn *txn, unsigned flags)
     int rc = 0;
 
     for (size_t i = 0; rc == 0 && i < sizeof(tables) / sizeof(tables[0]); i++)
-        rc = err_from_mdb(mdb_dbi_open(txn, tables[i].name, flags, tables[i].dbi));
+        rc = open_table(s, txn, tables[i].name, flags, tables[i].dbi);
     return rc;
 }
 
@@ -131,7 +143,7 @@ static int format_check(struct store *s, MDB_txn *txn, uint64_t cluster_id)
 
 static int tables_create(struct store *s, uint64_t cluster_id)
 {
-    const struct state fresh = {.revision = 1, .next_inode = FIRST_INODE, .next_layer = 1};
+    const struct state fresh = {.revision = 1, .next_inode = FIRST_INODE, .next_layer = 1, .summed = 1};
     MDB_txn *txn;
     int rc = err_from_mdb(mdb_txn_begin(s->env, NULL, 0, &txn));
 
@@ -144,6 +156,10 @@ static int tables_create(struct store *s, uint64_t cluster_id)
         rc = format_create(s, txn, cluster_id);
     if (rc == 0)
         rc = state_save(txn, s->main, &fresh);
+    for (size_t i = 0; i < SUMS_TABLES; i++)
+        s->sums.known[i] = s->sums.names[i] != NULL;
+    if (rc == 0)
+        rc = sums_save(&s->sums, txn, s->main);
     if (rc < 0) {
         mdb_txn_abort(txn);
         return rc;
@@ -196,6 +212,8 @@ static int tables_open(struct store *s, uint64_t cluster_id)
         complete = rc == 0;
         rc = rc == -ENOENT ? 0 : rc;
     }
+    if (rc == 0 && state.summed != 0 && ((s->flags & STORE_WRITER) != 0 || s->dir == NULL)) /* front ends need none */
+        rc = sums_load(&s->sums, txn, s->main);
     if (rc < 0) {
         mdb_txn_abort(txn);
         return rc;
@@ -220,6 +238,7 @@ static int create_env(struct store *s, const char *dir, uint64_t epoch, uint64_t
     if (rc < 0)
         return rc;
     s->epoch = epoch;
+    s->sums = (struct sums){0};
     rc = open_env(s, dir, options);
     if (rc == 0)
         rc = tables_create(s, options->cluster_id);
@@ -232,6 +251,7 @@ static int open_current(struct store *s, const char *dir, const struct store_opt
 {
     int rc = open_env(s, dir, options);
 
+    s->sums = (struct sums){0}; /* another environment may have been tried before */
     if (rc == -ENOENT)
         rc = -EUCLEAN; /* CURRENT names what is not there */
     return rc == 0 ? tables_open(s, options->cluster_id) : rc;
@@ -424,6 +444,7 @@ void store_close(struct store *s)
         leave_synced(s);
     if (s->env != NULL)
         mdb_env_close(s->env);
+    free(s->sums.journal);
     free(s->session_uses);
     free(s->dir);
     free(s);

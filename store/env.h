@@ -15,6 +15,8 @@
 #include "base/bytes.h"
 #include "store/mdb_error.h"
 #include "store/store.h"
+#include "store/sums.h"
+#include "store/table.h"
 #include "store/tree.h"
 
 #define STORE_FORMAT 1                 /* of everything in the environment; docs/formats/disk.md */
@@ -29,7 +31,6 @@
 #endif
 #define STORE_MAP_MIN_BYTES ((size_t)64 << 20)
 #define STORE_MAP_RESERVE 8 /* this part of it is kept for what makes room: deletes, compactions */
-#define STORE_MAX_TABLES 32
 #define STORE_MAX_READERS 1024         /* slots of lock.mdb: read transactions of all processes */
 #define STORE_COMPACT_BATCH_ROWS 256   /* of the log that each batch takes through compaction */
 #define STORE_READER_CHECK_BATCHES 64  /* the writer clears slots of dead processes once in so many batches */
@@ -61,6 +62,8 @@ struct state {
     uint64_t staged_bytes;    /* content that is in the table `staged` */
     uint64_t staged_serial;   /* numbers it */
     uint64_t staged_left;     /* rows of leases that have ended */
+    uint64_t digest;          /* of the results of all commands from version 0.4 on */
+    uint64_t summed;          /* 1: the row "sums" was written with this one. It is local to this environment */
 };
 
 struct session_use {
@@ -85,6 +88,7 @@ struct store {
     /* 0: a reader of an environment that has none of them yet */
     MDB_dbi leases, lease_keys, xattrs, locks, usage, content, links, users, roles,
         dir_times, staged;
+    struct sums sums;
     /* writer only */
     bool failed;           /* a commit failed: what is on disk is unknown */
     bool in_batch;

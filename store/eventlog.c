@@ -16,19 +16,14 @@ static int check_piece(const MDB_val *key, const MDB_val *val, struct slice *ret
 
 /* ---- writing ---- */
 
-/* Copies the part of the stream (head, then value) that begins at offset. */
-static void copy_stream(uint8_t *out, size_t n, size_t offset, struct slice head, struct slice value)
+/* Takes up to n bytes off the front of *rest. */
+static struct slice take_front(struct slice *rest, size_t n)
 {
-    if (offset < head.len) {
-        size_t part = head.len - offset < n ? head.len - offset : n;
+    const struct slice front = slice_make(rest->data, n < rest->len ? n : rest->len);
 
-        memcpy(out, head.data + offset, part);
-        out += part;
-        n -= part;
-        offset += part;
-    }
-    if (n > 0)
-        memcpy(out, value.data + (offset - head.len), n);
+    if (front.len > 0)
+        *rest = slice_make(rest->data + front.len, rest->len - front.len);
+    return front;
 }
 
 int eventlog_append(struct snap *p, const struct log_row *row, struct slice value, struct bytes *scratch)
@@ -37,7 +32,6 @@ int eventlog_append(struct snap *p, const struct log_row *row, struct slice valu
     uint8_t key_bytes[LOG_KEY_BYTES];
     MDB_cursor *cursor;
     struct slice head;
-    size_t total, offset = 0;
     unsigned piece = 0;
     int rc = snap_log_cursor(p, &cursor);
 
@@ -48,25 +42,19 @@ int eventlog_append(struct snap *p, const struct log_row *row, struct slice valu
     if (bytes_status(scratch) < 0)
         return bytes_status(scratch);
     head = bytes_slice(scratch);
-    total = head.len + (own ? value.len : 0);
-    if (total / LOG_PIECE_BYTES + 1 > PIECES_MAX)
+    if (!own)
+        value.len = 0;
+    if ((head.len + value.len) / LOG_PIECE_BYTES + 1 > PIECES_MAX)
         return -EFBIG;
     do {
-        size_t n = total - offset < LOG_PIECE_BYTES ? total - offset : LOG_PIECE_BYTES;
-        MDB_val key = {LOG_KEY_BYTES, key_bytes}, val = {n + ROW_CRC_BYTES, NULL};
-        uint8_t *out;
+        const MDB_val key = {LOG_KEY_BYTES, key_bytes};
+        const struct slice of_head = take_front(&head, LOG_PIECE_BYTES);
 
-        log_key_encode(key_bytes, row->event.rev, (uint16_t)piece);
-        rc = err_from_mdb(mdb_cursor_put(cursor, &key, &val, MDB_APPEND | MDB_RESERVE));
+        log_key_encode(key_bytes, row->event.rev, (uint16_t)piece++);
+        rc = table_append(cursor, &key, of_head, take_front(&value, LOG_PIECE_BYTES - of_head.len));
         if (rc < 0)
             return rc;
-        out = val.mv_data;
-        copy_stream(out + ROW_CRC_BYTES, n, offset, head, value);
-        key = (MDB_val){LOG_KEY_BYTES, key_bytes};
-        put_le32(out, row_crc(&key, out + ROW_CRC_BYTES, n));
-        offset += n;
-        piece++;
-    } while (offset < total);
+    } while (head.len + value.len > 0);
     return 0;
 }
 
@@ -82,7 +70,7 @@ int eventlog_delete(struct snap *p, struct rev rev)
     log_key_encode(key_bytes, rev, 0);
     rc = err_from_mdb(mdb_cursor_get(cursor, &key, &val, MDB_SET_RANGE));
     while (rc == 0 && key.mv_size == LOG_KEY_BYTES && memcmp(key.mv_data, key_bytes, 12) == 0) {
-        rc = err_from_mdb(mdb_cursor_del(cursor, 0));
+        rc = table_del_at(cursor, &key, &val);
         if (rc < 0)
             return rc;
         /* After a delete the cursor stands on the next row, which GET_CURRENT may miss at a page's end. */

@@ -59,7 +59,7 @@ static int save_lease(struct apply *a, const struct lease_info *lease)
     put_be64(key_bytes, (uint64_t)lease->id);
     put_le32(out->data, row_crc(&key, out->data + ROW_CRC_BYTES, out->len - ROW_CRC_BYTES));
     val = (MDB_val){out->len, out->data};
-    return err_from_mdb(mdb_put(a->snap->txn, a->snap->store->leases, &key, &val, 0));
+    return table_put(a->snap->txn, a->snap->store->leases, &key, &val);
 }
 
 int lease_get(struct snap *p, int64_t id, struct lease_info *ret_lease)
@@ -100,7 +100,7 @@ static int detach(struct apply *a, int64_t id, struct rev create, struct slice k
 
     attached_key(key_bytes, id, create);
     usage_rows(&a->snap->state.usage, -(int64_t)(USAGE_LEASE_KEY_BYTES + key.len));
-    return err_from_mdb(mdb_del(a->snap->txn, a->snap->store->lease_keys, &mdb_key, NULL));
+    return table_del(a->snap->txn, a->snap->store->lease_keys, &mdb_key);
 }
 
 static int attach(struct apply *a, int64_t id, struct rev create, struct slice key)
@@ -223,7 +223,7 @@ static int end_lease(struct apply *a, int64_t id)
         return rc;
     put_be64(key_bytes, (uint64_t)id);
     usage_rows(&a->snap->state.usage, -USAGE_LEASE_BYTES);
-    return err_from_mdb(mdb_del(a->snap->txn, a->snap->store->leases, &key, NULL));
+    return table_del(a->snap->txn, a->snap->store->leases, &key);
 }
 
 /* ---- commands ---- */

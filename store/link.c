@@ -94,7 +94,7 @@ static int remove_row(struct apply *a, uint64_t ino, struct rev create, struct s
     int rc;
 
     make_key(key_bytes, ino, create);
-    rc = err_from_mdb(mdb_del(a->snap->txn, a->snap->store->links, &key, NULL));
+    rc = table_del(a->snap->txn, a->snap->store->links, &key);
     if (rc == 0)
         usage_rows(&a->snap->state.usage, -(int64_t)(USAGE_LINK_BYTES + name.len));
     return rc == -ENOENT ? 0 : rc;

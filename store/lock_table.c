@@ -62,12 +62,12 @@ static int put_row(struct lock_table *t, MDB_val *key, struct bytes *row)
         return bytes_status(row);
     put_le32(row->data, row_crc(key, row->data + ROW_CRC_BYTES, row->len - ROW_CRC_BYTES));
     val = (MDB_val){row->len, row->data};
-    return err_from_mdb(mdb_put(t->snap->txn, t->snap->store->locks, key, &val, 0));
+    return table_put(t->snap->txn, t->snap->store->locks, key, &val);
 }
 
 static int delete_row(struct lock_table *t, MDB_val *key)
 {
-    return err_from_mdb(mdb_del(t->snap->txn, t->snap->store->locks, key, NULL));
+    return table_del(t->snap->txn, t->snap->store->locks, key);
 }
 
 static MDB_val inode_key(uint8_t *out, uint64_t ino, uint64_t id)

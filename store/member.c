@@ -45,7 +45,7 @@ int member_forget(struct store_batch *b, uint64_t id)
     int rc;
 
     snprintf(name, sizeof(name), MEMBER_PREFIX "%016" PRIx64, id);
-    rc = err_from_mdb(mdb_del(b->snap.txn, b->snap.store->main, &key, NULL));
+    rc = table_del(b->snap.txn, b->snap.store->main, &key);
     return rc == -ENOENT ? 0 : rc;
 }
 

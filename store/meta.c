@@ -22,21 +22,14 @@ int meta_row_get(MDB_txn *txn, MDB_dbi main_dbi, const char *name, struct slice 
 int meta_row_put(MDB_txn *txn, MDB_dbi main_dbi, const char *name, struct slice body)
 {
     MDB_val key = {strlen(name), (void *)name};
-    MDB_val val = {body.len + 4, NULL};
-    int rc = err_from_mdb(mdb_put(txn, main_dbi, &key, &val, MDB_RESERVE));
 
-    if (rc < 0)
-        return rc;
-    if (body.len > 0)
-        memcpy((uint8_t *)val.mv_data + 4, body.data, body.len);
-    put_le32(val.mv_data, row_crc(&key, (uint8_t *)val.mv_data + 4, body.len));
-    return 0;
+    return table_put_parts(txn, main_dbi, &key, body, slice_make(NULL, 0));
 }
 
 /* Fixed places, so that a batch rewrites the row where it stands. Later fields go to the end. */
 #define STATE_FIRST_WORDS 12 /* of version 0.1 */
 #define STATE_COUNTED_WORDS 24 /* with the counts of version 0.2 */
-#define STATE_WORDS 27
+#define STATE_WORDS 29
 
 static void state_words(const struct state *s, uint64_t words[STATE_WORDS])
 {
@@ -68,6 +61,8 @@ static void state_words(const struct state *s, uint64_t words[STATE_WORDS])
         s->staged_bytes,
         s->staged_serial,
         s->staged_left,
+        s->digest,
+        s->summed,
     };
 
     memcpy(words, fields, sizeof(fields));
@@ -97,6 +92,8 @@ static void state_from_words(const uint64_t words[STATE_WORDS], struct state *s)
         .staged_bytes = words[24],
         .staged_serial = words[25],
         .staged_left = words[26],
+        .digest = words[27],
+        .summed = words[28],
     };
 }
 

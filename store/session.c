@@ -130,7 +130,7 @@ static int forget_oldest(struct store_batch *b)
         if (s->session_uses[i].use < s->session_uses[oldest].use)
             oldest = i;
     put_be64(key_bytes, s->session_uses[oldest].session);
-    rc = err_from_mdb(mdb_del(b->snap.txn, s->sessions, &key, NULL));
+    rc = table_del(b->snap.txn, s->sessions, &key);
     if (rc == 0)
         s->session_uses[oldest] = s->session_uses[--s->n_session_uses];
     return rc;
@@ -174,7 +174,7 @@ int store_session_save(struct store_batch *b, uint64_t session, uint64_t sequenc
     if (rc == 0) {
         put_le32(out->data, row_crc(&key, out->data + ROW_CRC_BYTES, out->len - ROW_CRC_BYTES));
         val = (MDB_val){out->len, out->data};
-        rc = err_from_mdb(mdb_put(b->snap.txn, b->snap.store->sessions, &key, &val, 0));
+        rc = table_put(b->snap.txn, b->snap.store->sessions, &key, &val);
     }
     if (rc == 0)
         rc = note_use(b, session, use);

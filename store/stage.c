@@ -75,14 +75,14 @@ static int put(struct snap *p, const struct staged_key *key, const struct staged
     put_le32(row + ROW_CRC_BYTES + 9, (uint32_t)staged->begin.sub);
     put_le64(row + ROW_CRC_BYTES + 13, staged->len);
     put_le32(row, row_crc(&mdb_key, row + ROW_CRC_BYTES, sizeof(row) - ROW_CRC_BYTES));
-    return err_from_mdb(mdb_put(p->txn, p->store->staged, &mdb_key, &val, 0));
+    return table_put(p->txn, p->store->staged, &mdb_key, &val);
 }
 
 static int delete_row(struct snap *p, const struct staged_key *key)
 {
     MDB_val mdb_key = {key->len, (void *)(uintptr_t)key->bytes};
 
-    return err_from_mdb(mdb_del(p->txn, p->store->staged, &mdb_key, NULL));
+    return table_del(p->txn, p->store->staged, &mdb_key);
 }
 
 /* The content has another owner, or none. */

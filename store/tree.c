@@ -29,16 +29,9 @@ int row_check(const MDB_val *raw_key, struct slice row)
 int row_put_text(MDB_txn *txn, MDB_dbi table, struct slice key, struct slice text)
 {
     const MDB_val raw_key = {key.len, (void *)(uintptr_t)key.data};
-    MDB_val mdb_key = raw_key, val = {ROW_CRC_BYTES + 1 + text.len, NULL};
-    int rc = err_from_mdb(mdb_put(txn, table, &mdb_key, &val, MDB_RESERVE));
-    uint8_t *row = val.mv_data;
+    const uint8_t format = ROW_FORMAT;
 
-    if (rc < 0)
-        return rc;
-    row[ROW_CRC_BYTES] = ROW_FORMAT;
-    memcpy(row + ROW_CRC_BYTES + 1, text.data, text.len);
-    put_le32(row, row_crc(&raw_key, row + ROW_CRC_BYTES, 1 + text.len));
-    return 0;
+    return table_put_parts(txn, table, &raw_key, slice_make(&format, 1), text);
 }
 
 /* The LMDB key for what is left of a key in layer id (0: the first): the rest itself, or the marker. */
@@ -124,15 +117,8 @@ int tree_put(const struct tree *t, struct slice key, struct slice value, uint64_
         MDB_dbi dbi = layer_dbi(t, id);
 
         make_piece(&p, id, key);
-        if (key.len <= TREE_PIECE_BYTES) {
-            val = (MDB_val){value.len, NULL};
-            rc = err_from_mdb(mdb_put(t->txn, dbi, &p.val, &val, MDB_RESERVE));
-            if (rc < 0)
-                return rc;
-            memcpy((uint8_t *)val.mv_data + 4, value.data + 4, value.len - 4);
-            put_le32(val.mv_data, row_crc(&p.val, value.data + 4, value.len - 4));
-            return 0;
-        }
+        if (key.len <= TREE_PIECE_BYTES)
+            return table_put_parts(t->txn, dbi, &p.val, slice_make(value.data + 4, value.len - 4), slice_make(NULL, 0));
         rc = err_from_mdb(mdb_get(t->txn, dbi, &p.val, &val));
         if (rc == 0) {
             rc = marker_read(&p.val, &val, &id);
@@ -141,7 +127,7 @@ int tree_put(const struct tree *t, struct slice key, struct slice value, uint64_
             put_le64(marker + 4, id);
             put_le32(marker, row_crc(&p.val, marker + 4, TREE_MARKER_BYTES - 4));
             val = (MDB_val){sizeof(marker), marker};
-            rc = err_from_mdb(mdb_put(t->txn, dbi, &p.val, &val, 0));
+            rc = table_put(t->txn, dbi, &p.val, &val);
         }
         if (rc < 0)
             return rc;
@@ -192,7 +178,7 @@ int tree_del(const struct tree *t, struct slice key)
     }
     for (;; depth--) {
         make_piece(&p, ids[depth], rests[depth]);
-        rc = err_from_mdb(mdb_del(t->txn, layer_dbi(t, ids[depth]), &p.val, NULL));
+        rc = table_del(t->txn, layer_dbi(t, ids[depth]), &p.val);
         if (rc < 0 || depth == 0)
             return rc;
         rc = layer_is_empty(t, ids[depth]); /* then its marker goes as well */

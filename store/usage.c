@@ -86,7 +86,7 @@ int usage_sample(struct snap *p)
     put_le64(row + ROW_CRC_BYTES + 1, u->log_bytes);
     put_le64(row + ROW_CRC_BYTES + 9, u->live_bytes);
     put_le32(row, row_crc(&key, row + ROW_CRC_BYTES, sizeof(row) - ROW_CRC_BYTES));
-    return err_from_mdb(mdb_put(p->txn, p->store->usage, &key, &val, 0));
+    return table_put(p->txn, p->store->usage, &key, &val);
 }
 
 /* Takes the samples up to revision out of the table. *ret_found: the last of them is in *ret_last. */
@@ -107,7 +107,7 @@ static int take_samples(struct snap *p, int64_t revision, struct sample *ret_las
             rc = decode_sample(&key, &val, &s);
         if (rc < 0 || s.revision > revision)
             break;
-        rc = err_from_mdb(mdb_cursor_del(cursor, 0));
+        rc = table_del_at(cursor, &key, &val);
         if (rc < 0)
             break;
         *ret_last = s;

@@ -160,17 +160,13 @@ int xattr_put(struct apply *a, uint64_t ino, struct slice name, struct slice val
     total = head->len;
     while (rc == 0 && offset < total) {
         size_t n = total - offset < LOG_PIECE_BYTES ? total - offset : LOG_PIECE_BYTES;
-        MDB_val val = {n + ROW_CRC_BYTES, NULL};
         struct xattr_key k;
-        uint8_t *row;
 
         make_key(&k, ino, name, piece++);
-        rc = err_from_mdb(mdb_put(a->snap->txn, a->snap->store->xattrs, &k.val, &val, MDB_RESERVE));
+        rc = table_put_parts(a->snap->txn, a->snap->store->xattrs, &k.val, slice_make(head->data + offset, n),
+                             slice_make(NULL, 0));
         if (rc < 0)
             return rc;
-        row = val.mv_data;
-        memcpy(row + ROW_CRC_BYTES, head->data + offset, n);
-        put_le32(row, row_crc(&k.val, row + ROW_CRC_BYTES, n));
         offset += n;
     }
     usage_rows(&a->snap->state.usage, (int64_t)(USAGE_XATTR_BYTES + name.len + value.len));
@@ -188,7 +184,7 @@ static int remove_value(struct apply *a, uint64_t ino, struct slice name, uint64
         int rc;
 
         make_key(&k, ino, name, piece);
-        rc = err_from_mdb(mdb_del(a->snap->txn, a->snap->store->xattrs, &k.val, NULL));
+        rc = table_del(a->snap->txn, a->snap->store->xattrs, &k.val);
         if (rc == -ENOENT && piece > 0)
             break;
         if (rc < 0)

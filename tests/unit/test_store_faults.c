@@ -452,7 +452,7 @@ static int commit_one(struct fixture *f, uint64_t index, int error)
     assert_int_equal(0, store_apply(b, index, 1, 0, &cmd, &f->arena, &result, &fresh));
     assert_true(fresh);
     fault_error = error;
-    calls_left = error != 0 ? 2 : 0; /* the state row is the first */
+    calls_left = error != 0 ? 3 : 0; /* the rows "sums" and "state" come first */
     rc = store_batch_commit(b);
     calls_left = 0;
     return rc;
