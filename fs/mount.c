@@ -440,13 +440,10 @@ static int renew_timeout_ms(const struct mount *m)
     return now_ms < m->next_renew_ms ? (int)(m->next_renew_ms - now_ms) : 0;
 }
 
-/* One turn: what is due, then what is readable, waiting at most limit_ms for it. */
-static int turn(struct mount *m, struct kernel_line *line, int signal_fd, int limit_ms)
+/* Does the work that is due, without waiting. Returns the milliseconds until more is due. */
+static int step(struct mount *m)
 {
-    struct pollfd p[4] = {{fuse_session_fd(m->session), POLLIN, 0}, {client_fd(m->client), POLLIN, 0},
-                          {signal_fd, POLLIN, 0}, {m->echo.fd, POLLIN, 0}};
-    int timeout_ms, n, rc = 0;
-    bool follows;
+    int timeout_ms;
 
     renew(m);
     inode_pack_idle(&m->inodes);
@@ -457,13 +454,22 @@ static int turn(struct mount *m, struct kernel_line *line, int signal_fd, int li
     echo_plan_next(m);
     cached_again(m);
     report_work(m);
-    timeout_ms = earliest(earliest(wait_timeout_ms(m), echo_plan_timeout_ms(m)), limit_ms);
+    timeout_ms = earliest(wait_timeout_ms(m), echo_plan_timeout_ms(m));
     timeout_ms = earliest(timeout_ms, earliest(renew_timeout_ms(m), report_timeout_ms(m)));
     timeout_ms = earliest(timeout_ms, earliest(cached_timeout_ms(m), commit_timeout_ms(m)));
-    timeout_ms = earliest(timeout_ms, earliest(virtual_timeout_ms(m), locks_timeout_ms(m)));
-    p[3].fd = m->echo.fd;
-    follows = was_answered(m, line) && luck_tries(&line->after_answer);
-    n = poll(p, 4, follows ? 0 : timeout_ms);
+    return earliest(timeout_ms, earliest(virtual_timeout_ms(m), locks_timeout_ms(m)));
+}
+
+/* One turn: what is due, then what is readable, waiting at most limit_ms for it. */
+static int turn(struct mount *m, struct kernel_line *line, int signal_fd, int limit_ms)
+{
+    const int timeout_ms = earliest(step(m), limit_ms);
+    struct pollfd p[4] = {{fuse_session_fd(m->session), POLLIN, 0}, {client_fd(m->client), POLLIN, 0},
+                          {signal_fd, POLLIN, 0}, {m->echo.fd, POLLIN, 0}};
+    const bool follows = was_answered(m, line) && luck_tries(&line->after_answer);
+    const int n = poll(p, 4, follows ? 0 : timeout_ms);
+    int rc = 0;
+
     if (n < 0)
         return errno == EINTR ? 0 : -errno;
     if (p[2].revents != 0) {
@@ -527,9 +533,27 @@ static void end_locks(struct mount *m)
     }
 }
 
-int mount_run(struct mount *m)
+int mount_serve(struct mount *m, int signal_fd)
 {
     struct kernel_line line = {0};
+    int rc = 0;
+
+    wait_ask_inodes(m);
+    while (goes_on(m, rc) && !m->stopping)
+        rc = turn(m, &line, signal_fd, -1);
+    if (m->stopping)
+        rc = stop(m, &line, signal_fd);
+    log_info(&m->log, "unmounting %s (%llu repeated changes, %llu retries)", m->opt.mountpoint, (unsigned long long)m->echoes,
+             (unsigned long long)m->echo_retries);
+    fuse_session_unmount(m->session);
+    behind_end(m);
+    end_locks(m);
+    free(line.buf.mem);
+    return rc;
+}
+
+int mount_run(struct mount *m)
+{
     sigset_t signals;
     int signal_fd, rc;
 
@@ -555,20 +579,10 @@ int mount_run(struct mount *m)
     ready_fuse(minor(m->echo.device));
     ready_done();
     log_info(&m->log, "mounted %s, revision %lld", m->opt.mountpoint, (long long)m->revision);
-    wait_ask_inodes(m);
-    while (goes_on(m, rc) && !m->stopping)
-        rc = turn(m, &line, signal_fd, -1);
-    if (m->stopping)
-        rc = stop(m, &line, signal_fd);
-    log_info(&m->log, "unmounting %s (%llu repeated changes, %llu retries)", m->opt.mountpoint, (unsigned long long)m->echoes,
-             (unsigned long long)m->echo_retries);
-    fuse_session_unmount(m->session);
-    behind_end(m);
-    end_locks(m);
+    rc = mount_serve(m, signal_fd);
 done:
     if (rc == -EINTR)
         rc = 0;
-    free(line.buf.mem);
     close(signal_fd);
     return rc;
 }

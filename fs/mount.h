@@ -176,6 +176,9 @@ struct mount {
 int mount_open(struct mount *m, const struct mount_options *options);
 /* Returns when it was unmounted or asked to stop: 0, or -errno when something broke. */
 int mount_run(struct mount *m);
+/* The part of mount_run() that follows the mounting: serves m->session until it ends or signal_fd has a signal, and unmounts.
+ * It waits only in poll(2), which is where tests/fssim takes over. */
+int mount_serve(struct mount *m, int signal_fd);
 void mount_close(struct mount *m);
 
 /* ---- nodes.c: what all files need ---- */
