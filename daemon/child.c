@@ -136,6 +136,8 @@ static bool take_line(struct child *c)
         if (*end == '\0' && end != c->line + 5 && n <= 0xfffff)
             fuse_connection_note(&c->fuse, (unsigned)n);
     }
+    if (c->kind == CHILD_MOUNT)
+        standstill_line(&c->standstill, c->line, monotonic_ms());
     if (c->kind == CHILD_NODE && strncmp(c->line, "stuck ", 6) == 0) {
         n = strtoul(c->line + 6, &end, 10);
         if (*end == '\0' && end != c->line + 6 && n > 1 && n <= INT32_MAX && c->n_stuck < CHILD_STUCK_MAX)
@@ -189,6 +191,7 @@ void child_ended(struct child *c)
     if (c->ready_fd >= 0)
         close(c->ready_fd);
     c->ready_fd = -1;
+    c->standstill = (struct standstill){0};
     c->pid = 0;
     c->ready = false;
 }

@@ -14,6 +14,7 @@
 
 #include "base/fuse_connection.h"
 #include "base/logger.h"
+#include "base/standstill.h"
 #include "daemon/kept.h"
 
 #define CHILD_WORDS_MAX 512
@@ -45,6 +46,7 @@ struct child {
     bool finished;                /* not to be started again */
     uint64_t ready_ms, restart_ms, backoff_ms;
     struct fuse_connection fuse;  /* of a mount */
+    struct standstill standstill; /* of a mount's loop */
     bool guarded;                 /* the directory below a mount, by quorumfsd */
     pid_t stuck[CHILD_STUCK_MAX]; /* said by a node: these processes hold an old snapshot */
     size_t n_stuck;
@@ -65,6 +67,8 @@ int child_drop(const struct child_user *user);
 /* ---- mounts: child_mount.c ---- */
 /* Ends the connection of a mount whose process has gone, and takes the directory off the tree. */
 void child_mount_abort(struct child *c, const struct logger *l);
+/* Kills a mount whose loop has stood still for too long, and says where. Does nothing before standstill_due_ms(). */
+void child_mount_watch(struct child *c, const struct logger *l, uint64_t now_ms);
 /* Before a start: a dead mount is detached, and the directory below guarded (mount_point.h). */
 void child_mount_clear(struct child *c, const struct logger *l);
 /* There will be no mount any more: the directory is a plain one again, if quorumfsd made it immutable. */

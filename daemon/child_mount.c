@@ -53,6 +53,18 @@ void child_mount_abort(struct child *c, const struct logger *l)
         detach(c->mount_dir, l);
 }
 
+/* The signal comes first: a front end that finds its connection aborted ends as if it had been unmounted. */
+void child_mount_watch(struct child *c, const struct logger *l, uint64_t now_ms)
+{
+    char text[LOG_LINE_BYTES];
+
+    if (!standstill_check(&c->standstill, c->pid, now_ms, text, sizeof(text)))
+        return;
+    kill(c->pid, SIGKILL);
+    child_mount_abort(c, l);
+    log_warn(l, "%s %s; killing it", c->title, text);
+}
+
 void child_mount_clear(struct child *c, const struct logger *l)
 {
     pid_t pid = fork();

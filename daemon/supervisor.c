@@ -508,9 +508,13 @@ static int time_left(const struct supervisor *s, uint64_t now_ms)
         due_ms = s->stage_end_ms;
     if (s->stage == STAGE_RUNNING && s->manager_ms != 0)
         due_ms = s->manager_ms;
-    for (size_t i = 0; i < s->n_children && s->stage == STAGE_RUNNING; i++)
-        if (s->children[i].restart_ms != 0 && s->children[i].restart_ms < due_ms)
-            due_ms = s->children[i].restart_ms;
+    for (size_t i = 0; i < s->n_children && s->stage == STAGE_RUNNING; i++) {
+        const struct child *c = &s->children[i];
+        const uint64_t at_ms = c->restart_ms != 0 ? c->restart_ms : standstill_due_ms(&c->standstill);
+
+        if (at_ms < due_ms)
+            due_ms = at_ms;
+    }
     if (due_ms == UINT64_MAX)
         return -1;
     return due_ms > now_ms ? (int)(due_ms - now_ms) : 0;
@@ -529,9 +533,11 @@ static void take_due(struct supervisor *s)
             kill_stage(s, false);
         return;
     }
-    for (size_t i = 0; i < s->n_children; i++)
+    for (size_t i = 0; i < s->n_children; i++) {
+        child_mount_watch(&s->children[i], &s->logger, now_ms);
         if (s->children[i].restart_ms != 0 && now_ms >= s->children[i].restart_ms)
             start(s, &s->children[i]);
+    }
     tell_ready(s);
     if (s->manager_ms != 0 && now_ms >= s->manager_ms) {
         log_warn(&s->logger,

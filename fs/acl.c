@@ -1,6 +1,7 @@
 #include "fs/acl.h"
 
 #include <errno.h>
+#include <stdlib.h>
 #include <unistd.h>
 
 #include "base/acl.h"
@@ -137,15 +138,18 @@ bool acl_joins_content(const struct mount *m, struct inode *i, const char *name,
 bool acl_ends_group_bit(const struct waiting *w, uint32_t *ret_mode)
 {
     const struct fuse_ctx *ctx = fuse_req_ctx(w->req);
-    struct caller c;
+    struct caller *c;
     struct stat st;
+    bool ends;
 
     if (!w->m->init.default_permissions || !slice_equal(w->cmd.file.path2, slice_from_str(ACL_ACCESS)) ||
         view_stat(w->m, w->node, &st) < 0 || (st.st_mode & S_ISGID) == 0)
         return false;
-    c = caller_of(ctx->uid, ctx->gid, ctx->pid);
+    c = caller_new(ctx->uid, ctx->gid, ctx->pid);
     *ret_mode = st.st_mode & 07777 & ~(uint32_t)S_ISGID;
-    return !c.keeps_group_bit && !caller_has_group(&c, st.st_gid);
+    ends = c == NULL || (!c->keeps_group_bit && !caller_has_group(c, st.st_gid));
+    free(c);
+    return ends;
 }
 
 void acl_old_mode(const struct mount *m, struct stat *st)

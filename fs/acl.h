@@ -41,12 +41,4 @@ mode_t acl_new_mode(const struct mount *m, fuse_req_t req, const struct inode *d
 /* Whether open() with these flags would be granted for a file with these attributes. The kernel does not ask everywhere. */
 bool acl_may_open(const struct mount *m, const struct caller *c, const struct stat *st, int flags);
 
-/* ---- lister.c ---- */
-
-/* The request is about a file without a list. True: it is for a program that wants to know of many files whether they have
- * one, and no file ever had. */
-bool lister_asks(struct mount *m, fuse_req_t req, const char *list);
-/* The same of a request for the names of a file's attributes. */
-bool lister_asks_names(struct mount *m, fuse_req_t req, size_t size);
-
 #endif

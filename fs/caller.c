@@ -1,42 +1,28 @@
 #include "fs/caller.h"
 
-#include <errno.h>
+#include <dirent.h>
 #include <fcntl.h>
-#include <inttypes.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
-#include <sys/syscall.h>
-#include <sys/uio.h>
 #include <unistd.h>
 
-#define ASLEEP_LOOKS 1000 /* at a thread that still runs, with a pause between them */
-#define ASLEEP_PAUSE_US 100
+#include "base/proc_text.h"
+
+#define STATUS_BYTES 4096                 /* are enough for a thread in a few hundred groups, */
+#define STATUS_MAX_BYTES (1024u * 1024)   /* and these for one in 65,536, the most that Linux allows */
 
 enum capability { OVERRIDE = 1, FSETID = 4, ADMIN = 21 }; /* CAP_DAC_OVERRIDE, CAP_FSETID, CAP_SYS_ADMIN */
 
-/* The text of /proc/THREAD/FILE, or "" */
-static void read_text(pid_t thread, const char *file, char *text, size_t size)
+/* All of /proc/THREAD/status, to be freed; NULL without memory. */
+static char *read_status(pid_t thread)
 {
-    char name[64];
-    ssize_t n = 0;
-    int fd;
+    for (size_t size = STATUS_BYTES;; size *= 16) {
+        char *text = malloc(size);
 
-    snprintf(name, sizeof(name), "/proc/%d/%s", (int)thread, file);
-    fd = thread > 0 ? open(name, O_RDONLY | O_CLOEXEC) : -1;
-    if (fd >= 0) {
-        n = read(fd, text, size - 1);
-        close(fd);
+        if (text == NULL || proc_text(thread, "status", text, size) < size - 1 || size >= STATUS_MAX_BYTES)
+            return text;
+        free(text);
     }
-    text[n > 0 ? n : 0] = 0;
-}
-
-static const char *find_line(const char *text, const char *name)
-{
-    const char *at = strstr(text, name);
-
-    return at != NULL ? at + strlen(name) : "";
 }
 
 /* "Uid:" and "Gid:" have four numbers: the last is what files are opened as. */
@@ -54,32 +40,50 @@ static bool has_capability(const struct caller *c, const char *effective, enum c
     return c->uid == 0 && (*effective == 0 || (strtoull(effective, NULL, 16) >> which & 1) != 0);
 }
 
-struct caller caller_of(uid_t uid, gid_t gid, pid_t thread)
+/* Returns the number of groups in the line. groups may be NULL. */
+static unsigned parse_groups(const char *at, gid_t *groups)
 {
-    struct caller c = {.uid = uid, .gid = gid};
-    char text[4096], *end;
-    const char *at;
-
-    read_text(thread, "status", text, sizeof(text));
-    if (uid == (uid_t)-1) {
-        c.uid = last_of_four(find_line(text, "\nUid:"));
-        c.gid = last_of_four(find_line(text, "\nGid:"));
-    }
-    for (at = find_line(text, "\nGroups:"); c.n_groups < CALLER_GROUPS_MAX; at = end) {
+    for (unsigned n = 0;; n++) {
         unsigned long group;
+        char *end;
 
         while (*at == ' ' || *at == '\t')
             at++;
+        if (*at < '0' || *at > '9')
+            return n;
         group = strtoul(at, &end, 10);
-        if (end == at)
-            break;
-        c.groups[c.n_groups++] = (gid_t)group;
+        if (groups != NULL)
+            groups[n] = (gid_t)group;
+        at = end;
     }
-    at = find_line(text, "\nCapEff:");
-    c.overrides = has_capability(&c, at, OVERRIDE);
-    c.administers = has_capability(&c, at, ADMIN);
-    c.keeps_group_bit = has_capability(&c, at, FSETID);
+}
+
+struct caller *caller_new(uid_t uid, gid_t gid, pid_t thread)
+{
+    char *text = read_status(thread);
+    const char *groups = text != NULL ? proc_text_after(text, "\nGroups:") : NULL;
+    struct caller *c = groups != NULL ? malloc(sizeof(*c) + parse_groups(groups, NULL) * sizeof(gid_t)) : NULL;
+
+    if (c != NULL) {
+        const char *effective = proc_text_after(text, "\nCapEff:");
+
+        c->uid = uid != (uid_t)-1 ? uid : last_of_four(proc_text_after(text, "\nUid:"));
+        c->gid = uid != (uid_t)-1 ? gid : last_of_four(proc_text_after(text, "\nGid:"));
+        c->overrides = has_capability(c, effective, OVERRIDE);
+        c->administers = has_capability(c, effective, ADMIN);
+        c->keeps_group_bit = has_capability(c, effective, FSETID);
+        c->n_groups = parse_groups(groups, c->groups);
+    }
+    free(text);
     return c;
+}
+
+uid_t caller_uid(pid_t thread)
+{
+    char text[1024];
+
+    proc_text(thread, "status", text, sizeof(text));
+    return last_of_four(proc_text_after(text, "\nUid:"));
 }
 
 bool caller_has_group(const struct caller *c, gid_t group)
@@ -105,131 +109,28 @@ bool caller_may_open(const struct caller *c, const struct stat *st, int flags)
     return c->overrides || (st->st_mode >> shift & want) == want;
 }
 
+/* The first thread in the list is the one whose id is the process's. The file "status" has that id too, but its reader holds the
+ * thread's address space for a moment. A thread that does not wait for its request (read-ahead) can exit meanwhile, and then the
+ * reader has to write back the thread's mappings, perhaps to this mount. */
 pid_t caller_process(pid_t thread)
 {
-    char text[1024];
-    const char *at;
+    struct dirent64 entries[1]; /* has room for ".", ".." and a few numbers */
+    char path[64];
+    ssize_t n = 0;
+    int fd;
 
-    read_text(thread, "status", text, sizeof(text));
-    at = find_line(text, "\nTgid:");
-    return *at != 0 ? (pid_t)atoi(at) : thread;
-}
-
-/* The kernel tells the call only while the thread sleeps. One that has just sent a request, or got a signal, soon will. */
-static bool read_call(pid_t thread, unsigned looks, struct system_call *ret_call)
-{
-    unsigned long long *a = ret_call->args;
-    char text[256];
-
-    read_text(thread, "syscall", text, sizeof(text));
-    while (--looks > 0 && strcmp(text, "running\n") == 0) {
-        usleep(ASLEEP_PAUSE_US);
-        read_text(thread, "syscall", text, sizeof(text));
+    snprintf(path, sizeof(path), "/proc/%d/task", (int)thread);
+    fd = thread > 0 ? open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC) : -1;
+    if (fd >= 0) {
+        n = getdents64(fd, entries, sizeof(entries));
+        close(fd);
     }
-    return sscanf(text, "%ld %llx %llx %llx %llx", &ret_call->number, &a[0], &a[1], &a[2], &a[3]) == 5;
-}
+    for (ssize_t at = 0; at < n;) {
+        const struct dirent64 *e = (const struct dirent64 *)((const char *)entries + at);
 
-bool caller_call(pid_t thread, struct system_call *ret_call)
-{
-    return read_call(thread, 1, ret_call);
-}
-
-/* Two pieces, since the page after the first one may not be there. */
-size_t caller_bytes(pid_t thread, unsigned long long address, char *bytes, size_t size)
-{
-    const size_t page = (size_t)sysconf(_SC_PAGESIZE), left = page - address % page;
-    const size_t first = left < size ? left : size;
-    const struct iovec local = {bytes, size};
-    const struct iovec remote[2] = {{(void *)(uintptr_t)address, first}, {(void *)(uintptr_t)(address + first), size - first}};
-    ssize_t n = process_vm_readv(thread, &local, 1, remote, first < size ? 2 : 1, 0);
-
-    return n > 0 ? (size_t)n : 0;
-}
-
-static bool read_written(pid_t thread, uint64_t at, char *bytes, size_t size)
-{
-    struct system_call call;
-    char file[64], text[256];
-    uint64_t start;
-
-    if (!read_call(thread, ASLEEP_LOOKS, &call))
-        return false;
-    if (call.number == SYS_pwrite64) {
-        start = call.args[3];
-    } else if (call.number == SYS_write) { /* the position moves when the call ends */
-        snprintf(file, sizeof(file), "fdinfo/%d", (int)call.args[0]);
-        read_text(thread, file, text, sizeof(text));
-        if (sscanf(text, "pos: %" SCNu64, &start) != 1)
-            return false;
-    } else {
-        return false;
+        if (e->d_name[0] != '.')
+            return (pid_t)atoi(e->d_name);
+        at += e->d_reclen;
     }
-    return at >= start && at - start + size <= call.args[2] &&
-           caller_bytes(thread, call.args[1] + (at - start), bytes, size) == size;
-}
-
-char *caller_uncut(pid_t thread, uint64_t at, const char *data, size_t size)
-{
-    char *whole = memchr(data, 0, size) != NULL ? malloc(size) : NULL;
-    bool cut = whole != NULL && read_written(thread, at, whole, size) && memcmp(data, whole, size) != 0;
-
-    for (size_t i = 0; cut && i < size; i++)
-        cut = data[i] == whole[i] || data[i] == 0; /* else something else was found */
-    if (cut)
-        return whole;
-    free(whole);
-    return NULL;
-}
-
-/* Calls whose last name has to be free. */
-static bool needs_free_name(long number)
-{
-    switch (number) {
-#ifdef SYS_open
-    case SYS_mkdir:
-    case SYS_mknod:
-    case SYS_symlink:
-    case SYS_link:
-#endif
-    case SYS_mkdirat:
-    case SYS_mknodat:
-    case SYS_symlinkat:
-    case SYS_linkat:
-    case SYS_bind:
-        return true;
-    default:
-        return false;
-    }
-}
-
-bool caller_makes_name(pid_t thread)
-{
-    struct system_call call;
-
-    if (!caller_call(thread, &call))
-        return false;
-    switch (call.number) {
-#ifdef SYS_open
-    case SYS_open:
-        return (call.args[1] & O_CREAT) != 0;
-    case SYS_creat:
-    case SYS_rename:
-#endif
-#ifdef SYS_renameat
-    case SYS_renameat:
-#endif
-    case SYS_renameat2:
-        return true;
-    case SYS_openat:
-        return (call.args[2] & O_CREAT) != 0;
-    default:
-        return needs_free_name(call.number);
-    }
-}
-
-bool caller_looks_again(pid_t thread)
-{
-    struct system_call call;
-
-    return read_call(thread, ASLEEP_LOOKS, &call) && !needs_free_name(call.number);
+    return thread;
 }

@@ -58,7 +58,7 @@ static uid_t uid_of(const struct mount *m, const struct fuse_ctx *ctx)
     if (ctx->uid != (uid_t)-1 || ctx->pid == 0)
         return ctx->uid;
     known = remembered(m, ctx->pid);
-    return known != NULL ? known->uid : caller_of(ctx->uid, ctx->gid, ctx->pid).uid;
+    return known != NULL ? known->uid : caller_uid(ctx->pid);
 }
 
 /* False: it is who was noted before. */

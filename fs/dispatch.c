@@ -164,7 +164,7 @@ static void on_write(fuse_req_t req, fuse_ino_t id, const char *data, size_t siz
     if (is_virtual_handle(req, id))
         fuse_reply_err(req, EROFS);
     else
-        ops_write(req, id, data, size, off, fi);
+        inspect_write(req, id, data, size, off, fi);
 }
 
 static void on_flush(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)

@@ -3,6 +3,7 @@
 #include "base/dead_mount.h"
 #include "base/fuse_connection.h"
 #include "base/monotonic.h"
+#include "base/standstill.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -32,6 +33,7 @@ struct monitor {
     pid_t pid;
     uint64_t started_ms, stop_ms; /* stop_ms: when patience ends; 0: not asked to stop */
     struct fuse_connection connection;
+    struct standstill standstill;
     bool ready;
     char line[128];
     size_t line_len;
@@ -49,6 +51,7 @@ static void take_line(struct monitor *o)
 {
     unsigned number;
 
+    standstill_line(&o->standstill, o->line, monotonic_ms());
     if (sscanf(o->line, "fuse %u", &number) == 1) {
         fuse_connection_note(&o->connection, number);
     } else if (strcmp(o->line, "ready") == 0) {
@@ -81,6 +84,7 @@ static int start(struct monitor *o, monitor_run run, void *arg)
     if (pipe2(fds, O_CLOEXEC | O_NONBLOCK) < 0)
         return -errno;
     o->connection = (struct fuse_connection){0};
+    o->standstill = (struct standstill){0};
     o->ready = false;
     o->line_len = 0;
     o->started_ms = monotonic_ms();
@@ -113,6 +117,27 @@ static int start(struct monitor *o, monitor_run run, void *arg)
     return 0;
 }
 
+static int time_left(const struct monitor *o)
+{
+    const uint64_t due_ms = standstill_due_ms(&o->standstill), now_ms = monotonic_ms();
+
+    if (o->stop_ms != 0)
+        return 100;
+    return due_ms == UINT64_MAX ? -1 : due_ms > now_ms ? (int)(due_ms - now_ms) : 0;
+}
+
+/* The signal comes first: a front end that finds its connection aborted ends as if it had been unmounted. */
+static void end_standing(struct monitor *o)
+{
+    char text[LOG_LINE_BYTES];
+
+    if (!standstill_check(&o->standstill, o->pid, monotonic_ms(), text, sizeof(text)))
+        return;
+    kill(o->pid, SIGKILL);
+    abort_connection(o);
+    log_warn(o->log, "the mount process %s; killing it", text);
+}
+
 /* Until the child has ended; its wait status. */
 static int watch(struct monitor *o)
 {
@@ -123,7 +148,7 @@ static int watch(struct monitor *o)
                               {o->background != NULL ? o->background->lines_fd : -1, POLLIN, 0}};
         struct signalfd_siginfo info;
 
-        poll(p, 3, o->stop_ms != 0 ? 100 : -1);
+        poll(p, 3, time_left(o));
         if (o->background != NULL)
             background_relay(o->background);
         read_ready(o);
@@ -142,6 +167,7 @@ static int watch(struct monitor *o)
             abort_connection(o);
             kill(o->pid, SIGKILL);
         }
+        end_standing(o);
         if (waitpid(o->pid, &status, WNOHANG) == o->pid)
             break;
     }

@@ -286,6 +286,7 @@ int mount_open(struct mount *m, const struct mount_options *options)
     list_init(&m->appending);
     list_init(&m->starting);
     list_init(&m->root_waiters);
+    inspect_init(m);
     rc = inode_table_init(&m->inodes);
     if (rc == 0)
         rc = virtual_init(m);
@@ -304,6 +305,7 @@ void mount_close(struct mount *m)
         fuse_session_destroy(m->session);
     client_close(m->client);
     echo_reap(&m->echo);
+    inspect_fini(m);
     announce_fini(&m->announce, &m->inodes);
     for (size_t s = 0; m->inodes.by_id != NULL && s < m->inodes.size; s++)
         for (struct inode *i = m->inodes.by_id[s]; i != NULL; i = i->id_next)
@@ -457,6 +459,7 @@ static int step(struct mount *m)
     timeout_ms = earliest(wait_timeout_ms(m), echo_plan_timeout_ms(m));
     timeout_ms = earliest(timeout_ms, earliest(renew_timeout_ms(m), report_timeout_ms(m)));
     timeout_ms = earliest(timeout_ms, earliest(cached_timeout_ms(m), commit_timeout_ms(m)));
+    timeout_ms = earliest(timeout_ms, inspect_timeout_ms(m));
     return earliest(timeout_ms, earliest(virtual_timeout_ms(m), locks_timeout_ms(m)));
 }
 
@@ -464,10 +467,10 @@ static int step(struct mount *m)
 static int turn(struct mount *m, struct kernel_line *line, int signal_fd, int limit_ms)
 {
     const int timeout_ms = earliest(step(m), limit_ms);
-    struct pollfd p[4] = {{fuse_session_fd(m->session), POLLIN, 0}, {client_fd(m->client), POLLIN, 0},
-                          {signal_fd, POLLIN, 0}, {m->echo.fd, POLLIN, 0}};
+    struct pollfd p[5] = {{fuse_session_fd(m->session), POLLIN, 0}, {client_fd(m->client), POLLIN, 0},
+                          {signal_fd, POLLIN, 0}, {m->echo.fd, POLLIN, 0}, {inspector_fd(&m->inspect.inspector), POLLIN, 0}};
     const bool follows = was_answered(m, line) && luck_tries(&line->after_answer);
-    const int n = poll(p, 4, follows ? 0 : timeout_ms);
+    const int n = poll(p, 5, follows ? 0 : timeout_ms);
     int rc = 0;
 
     if (n < 0)
@@ -484,6 +487,7 @@ static int turn(struct mount *m, struct kernel_line *line, int signal_fd, int li
         client_process(m->client);
     if (p[3].revents != 0)
         serve_helper(m);
+    inspect_work(m, p[4].revents != 0);
     return rc;
 }
 
@@ -539,10 +543,13 @@ int mount_serve(struct mount *m, int signal_fd)
     int rc = 0;
 
     wait_ask_inodes(m);
-    while (goes_on(m, rc) && !m->stopping)
+    for (uint64_t said_ms = 0; goes_on(m, rc) && !m->stopping;) {
+        ready_alive(m->opt.timeout_ms, &said_ms);
         rc = turn(m, &line, signal_fd, -1);
+    }
     if (m->stopping)
         rc = stop(m, &line, signal_fd);
+    ready_loop_ended();
     log_info(&m->log, "unmounting %s (%llu repeated changes, %llu retries)", m->opt.mountpoint, (unsigned long long)m->echoes,
              (unsigned long long)m->echo_retries);
     fuse_session_unmount(m->session);

@@ -18,6 +18,7 @@
 #include "fs/echo.h"
 #include "fs/echo_pace.h"
 #include "fs/init_flags.h"
+#include "fs/inspect.h"
 #include "fs/locks.h"
 #include "fs/name.h"
 #include "fs/mount_options.h"
@@ -50,7 +51,6 @@
 #define CACHED_AGAIN_MS 2            /* between attempts to tell it of a change */
 #define CACHED_UNTOLD_MS 1000        /* by then it has made the node, or will not */
 #define KEPT_MAX_BYTES (64u * 1024 * 1024) /* of dead files that are held; ESTALE past it */
-#define LISTERS 16                   /* remembered at once, of those who ask for access lists */
 #define LATE_ERRORS 64               /* remembered at once, of commits that nobody waited for */
 #define SELVES_NAME "%:self"         /* in the root, for the helper alone; no key has that name */
 #define CONTENT_MAX_BYTES (512u * 1024 * 1024) /* of all copies that read-only handles hold; ENFILE past it */
@@ -77,12 +77,6 @@ struct stale_open {
     uint64_t name; /* its hash */
     uint64_t found; /* id of what a lookup led to since */
     uint64_t at_ms;
-};
-
-struct list_asker {
-    pid_t tid;
-    unsigned asks; /* for access lists, of files that had none */
-    bool refused;  /* the names of attributes, the last time */
 };
 
 struct late_error {
@@ -113,6 +107,7 @@ struct mount {
     struct inode *selves;   /* held: the directory of echo_self.c */
     struct echo echo;
     struct pace pace;
+    struct inspect_queue inspect;
     struct buffer_budget buffers;
     size_t content_bytes;
     size_t n_handles;       /* of files, without the helper's */
@@ -143,7 +138,6 @@ struct mount {
     struct list closed;       /* struct waiting: for files to be committed by themselves; behind.c begins it */
     size_t n_closed;          /* in it */
     size_t n_drains;          /* requests that wait for what was closed before them */
-    struct list_asker listers[LISTERS]; /* by thread */
 
     struct late_error late[LATE_ERRORS]; /* a ring */
     size_t next_late;
@@ -312,6 +306,7 @@ struct waiting {
     struct inode *node, *dir, *dir2; /* held */
     struct slice name, name2;        /* in arena */
     struct fuse_file_info fi;
+    struct inspection inspection;
     struct walk *walk;   /* in arena: how its caller has come to the nodes; NULL: not known */
     size_t sending_bytes; /* of its content, that are under way */
     unsigned refusals;   /* since the cluster had too much to do */

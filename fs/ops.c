@@ -5,7 +5,6 @@
 
 #include "fs/acl.h"
 #include "fs/caller.h"
-#include "fs/maker.h"
 #include "fs/mount.h"
 #include "fs/named.h"
 #include "fs/walk.h"
@@ -159,11 +158,8 @@ int ops_note_opener(struct handle *h, fuse_req_t req)
 
     if (!h->node->fresh)
         return 0;
-    h->opener = malloc(sizeof(*h->opener));
-    if (h->opener == NULL)
-        return -ENOMEM;
-    *h->opener = caller_of(ctx->uid, ctx->gid, ctx->pid);
-    return 0;
+    h->opener = caller_new(ctx->uid, ctx->gid, ctx->pid);
+    return h->opener != NULL ? 0 : -ENOMEM;
 }
 
 bool ops_may_adopt(const struct mount *m, const struct inode *i, const struct view *v)
@@ -183,14 +179,17 @@ bool ops_may_adopt(const struct mount *m, const struct inode *i, const struct vi
 bool ops_may_open(const struct mount *m, fuse_req_t req, const struct view *v, int flags)
 {
     const struct fuse_ctx *ctx = fuse_req_ctx(req);
-    struct caller c;
+    struct caller *c;
     struct stat st;
+    bool may;
 
     if (!checks_modes(m))
         return true;
     view_fill(m, v, &st);
-    c = caller_of(ctx->uid, ctx->gid, ctx->pid);
-    return acl_may_open(m, &c, &st, flags);
+    c = caller_new(ctx->uid, ctx->gid, ctx->pid);
+    may = c != NULL && acl_may_open(m, c, &st, flags);
+    free(c);
+    return may;
 }
 
 void ops_owner(struct waiting *w, const struct inode *dir, mode_t mode)
@@ -247,16 +246,36 @@ static int absent(const struct mount *m, const struct inode *dir, struct slice n
     return rc;
 }
 
+static void reply_outdated(struct waiting *w, int error)
+{
+    if (error == 0 && w->inspection.looks_again)
+        walk_refuse_lookup(w);
+    else
+        wait_fail(w, error != 0 ? error : errno_of(absent(w->m, w->dir, w->name)));
+}
+
 /* The name may be there in the directory that the path leads to by now. */
-static void reply_absent(struct waiting *w, bool confirmed)
+static void reply_absent(struct waiting *w)
 {
     struct mount *m = w->m;
 
-    walk_looked_up(m, w->req, NULL, confirmed);
-    if (confirmed && walk_is_outdated(m, w->req, w->dir) && caller_looks_again(fuse_req_ctx(w->req)->pid))
-        walk_refuse_lookup(w);
+    walk_looked_up(m, w->req, NULL, true);
+    if (walk_is_outdated(m, w->req, w->dir))
+        inspect_call(w, reply_outdated);
     else
         wait_fail(w, errno_of(absent(m, w->dir, w->name)));
+}
+
+/* A call that makes the name, such as mkdir(2), fails as a write does without a leader: soon, and with EROFS. */
+static void lookup_without_leader(struct waiting *w, int error)
+{
+    w->for_write = w->inspection.makes_name;
+    if (error == 0 && w->for_write)
+        error = commit_possible(w->m);
+    if (error != 0)
+        wait_fail(w, error);
+    else
+        wait_barrier(w);
 }
 
 /* After the barrier: what is not there now was not there when it was asked for. */
@@ -269,7 +288,7 @@ static void lookup_again(struct waiting *w, int error)
     if (rc < 0) {
         wait_fail(w, errno_of(rc));
     } else if (v.seen.type == 0) {
-        reply_absent(w, true);
+        reply_absent(w);
     } else {
         reply_name(m, w->req, w->dir, w->name, &v, true);
         wait_free(w);
@@ -314,12 +333,8 @@ void ops_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
     }
     if (wait_names(w, dir, name, NULL, NULL) < 0)
         wait_fail(w, ENOMEM);
-    else if (v.seen.type != 0)
-        wait_barrier(w);
-    else if (commit_possible(m) == EROFS && caller_makes_name(fuse_req_ctx(req)->pid))
-        wait_fail(w, EROFS); /* so mkdir(2) says at once why not, not after the wait for what has the name */
-    else if (!m->opt.local_reads && maker_of(fuse_req_ctx(req)->pid, dir->name, w->name))
-        reply_absent(w, false); /* the cluster is asked when the name is made */
+    else if (v.seen.type == 0 && m->leaderless_since_ms != 0)
+        inspect_call(w, lookup_without_leader);
     else
         wait_barrier(w);
 }

@@ -771,7 +771,6 @@ void ops_write(fuse_req_t req, fuse_ino_t id, const char *data, size_t size, off
     /* As the kernel has it now: fcntl(2) sets and clears O_APPEND. A page of a mapping has its place. */
     const bool appends = (fi->flags & O_APPEND) != 0 && !fi->writepage;
     struct buffer *b;
-    char *whole;
     bool first;
     int rc;
 
@@ -792,13 +791,11 @@ void ops_write(fuse_req_t req, fuse_ino_t id, const char *data, size_t size, off
         fuse_reply_err(req, errno_of(rc));
         return;
     }
-    whole = h->paged && !fi->writepage && !appends ? caller_uncut(fuse_req_ctx(req)->pid, (uint64_t)off, data, size) : NULL;
     rc = appends ? commit_append_buffer(m, i, &b) : commit_buffer(m, i, false, &b);
     if (rc == 0 && appends)
         rc = buffer_append(b, slice_make(data, size), max_bytes(m, b->size + size));
     else if (rc == 0)
-        rc = buffer_write(b, (uint64_t)off, slice_make(whole != NULL ? whole : data, size), max_bytes(m, (uint64_t)off + size));
-    free(whole);
+        rc = buffer_write(b, (uint64_t)off, slice_make(data, size), max_bytes(m, (uint64_t)off + size));
     if (rc < 0) {
         if (i->buffer != NULL && !i->buffer->dirty && !i->committing)
             commit_drop_buffer(i); /* nothing was written: it would hide what others commit */

@@ -1,5 +1,5 @@
-/* quorumfs: mounts the keys of a cluster as files. Three processes: the front end, its helper (fs/echo.h), and, unless a
- * supervisor started it, a monitor (fs/monitor.h). */
+/* quorumfs: mounts the keys of a cluster as files. Its processes are the front end, its helper (fs/echo.h), its inspector
+ * (fs/inspector.h) and, unless a supervisor started it, a monitor (fs/monitor.h). */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -99,6 +99,8 @@ int main(int argc, char **argv)
         return EXIT_NO_USE;
     if (argc > 1 && strcmp(argv[1], ECHO_HELPER_ARGUMENT) == 0)
         return echo_helper_main(argc, argv);
+    if (argc == 2 && strcmp(argv[1], INSPECTOR_ARGUMENT) == 0)
+        return inspector_main();
     if (mount_options_parse(&options, argc, argv, text, sizeof(text)) < 0) {
         if (getenv(READY_VARIABLE) != NULL) { /* among the node's lines, where somebody looks for errors */
             logger_inherit(&log);

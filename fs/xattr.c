@@ -104,8 +104,6 @@ static void reply_system(fuse_req_t req, struct mount *m, const struct inode *i,
     if (rc == -ENODATA && strcmp(name, ACL_LABEL) == 0 &&
         store_xattr_get_ino(m->read, 0, slice_from_str(ACL_LABEL_NOTE), &arena, &value) == -ENODATA)
         rc = -EOPNOTSUPP; /* so that ls asks once, and not for each file */
-    if (rc == -ENODATA && acl_is_list(name) && lister_asks(m, req, name))
-        rc = -EOPNOTSUPP;
     if (rc < 0)
         fuse_reply_err(req, errno_of(rc));
     else
@@ -162,8 +160,12 @@ static bool shows_trusted(struct listing *l)
 {
     const struct fuse_ctx *by = fuse_req_ctx(l->req);
 
-    if (!l->asked)
-        l->administers = caller_of(by->uid, by->gid, by->pid).administers;
+    if (!l->asked) {
+        struct caller *c = caller_new(by->uid, by->gid, by->pid);
+
+        l->administers = c != NULL && c->administers;
+        free(c);
+    }
     l->asked = true;
     return l->administers;
 }
@@ -189,10 +191,6 @@ void ops_listxattr(fuse_req_t req, fuse_ino_t id, size_t size)
     struct listing l = {.req = req};
     int rc;
 
-    if (lister_asks_names(m, req, size)) {
-        fuse_reply_err(req, EOPNOTSUPP);
-        return;
-    }
     bytes_init(&l.names);
     name_place_init(&p);
     rc = i != NULL ? view_place(m, i, &p) : -ESTALE;

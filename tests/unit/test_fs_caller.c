@@ -1,90 +1,63 @@
-/* fs/caller: what a writer has given to the kernel, when zeros arrive in its place. The writer is a thread with a full pipe.
- * wrap: usleep */
+/* fs/caller: the process and the groups of a thread. */
+#include <grp.h>
 #include <pthread.h>
-#include <sched.h>
 #include <setjmp.h>
 #include <stdarg.h>
-#include <stdatomic.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdlib.h>
-#include <string.h>
-#include <sys/syscall.h>
 #include <unistd.h>
 
 #include <cmocka.h>
 
-#include "base/monotonic.h"
 #include "fs/caller.h"
 
-static char given[2 << 20];
-static int ends[2];
-static atomic_int writer, may_write;
-
-static void *run_writer(void *arg)
+static void *find_process(void *arg)
 {
-    writer = gettid();
-    while (!may_write)
-        sched_yield();
-    return write(ends[1], given, sizeof(given)) < 0 ? NULL : arg;
+    *(pid_t *)arg = caller_process(gettid());
+    return NULL;
 }
 
-static void let_write(void)
+static void every_thread_belongs_to_its_process(void **state)
 {
-    const uint64_t give_up_ms = monotonic_ms() + 60000;
-    struct system_call call;
-
-    may_write = 1;
-    while (!caller_call(writer, &call) || call.number != SYS_write) {
-        assert_true(monotonic_ms() < give_up_ms);
-        sched_yield();
-    }
-}
-
-int __wrap_usleep(useconds_t us);
-int __wrap_usleep(useconds_t us)
-{
-    let_write();
-    return 0;
-}
-
-static void expect_mended(size_t from, size_t to)
-{
-    char data[8192], *whole;
-
-    memcpy(data, given, sizeof(data));
-    memset(data + from, 0, to - from);
-    whole = caller_uncut(writer, 0, data, sizeof(data));
-    assert_non_null(whole);
-    assert_memory_equal(whole, given, sizeof(data));
-    free(whole);
-}
-
-static void zeros_are_mended_anywhere_and_while_the_writer_runs(void **state)
-{
-    static char drained[65536];
     pthread_t thread;
-    ssize_t n;
+    pid_t found = 0;
 
-    memset(given, 'x', sizeof(given));
-    assert_int_equal(pipe(ends), 0);
-    assert_int_equal(pthread_create(&thread, NULL, run_writer, NULL), 0);
-    while (writer == 0)
-        sched_yield();
-    expect_mended(222, 4096); /* it runs until it is waited for */
-    expect_mended(222, 3872);
-    assert_null(caller_uncut(writer, 0, "xxx", 3));
-    assert_null(caller_uncut(writer, 0, "x\0y", 3)); /* of another write */
-    for (size_t left = sizeof(given); left > 0; left -= (size_t)n) {
-        n = read(ends[0], drained, sizeof(drained));
-        assert_true(n > 0);
-    }
+    assert_int_equal(pthread_create(&thread, NULL, find_process, &found), 0);
     assert_int_equal(pthread_join(thread, NULL), 0);
+    assert_int_equal(found, getpid());
+    assert_int_equal(caller_process(getpid()), getpid());
+    assert_int_equal(caller_process(0), 0);
+}
+
+static void all_groups_count(void **state)
+{
+    static const unsigned counts[] = {0, 65, 1000, 65536};
+    static gid_t groups[65536];
+
+    for (unsigned i = 0; i < 65536; i++)
+        groups[i] = 4000000000u + i;
+    for (size_t k = 0; k < sizeof(counts) / sizeof(counts[0]); k++) {
+        struct caller *c;
+
+        if (setgroups(counts[k], groups) < 0) {
+            print_message("setgroups(2) needs root\n");
+            skip();
+        }
+        c = caller_new((uid_t)-1, (gid_t)-1, getpid());
+        assert_non_null(c);
+        assert_int_equal(c->uid, geteuid());
+        assert_int_equal(caller_uid(getpid()), geteuid());
+        assert_int_equal(c->n_groups, counts[k]);
+        assert_true(counts[k] == 0 || caller_has_group(c, groups[counts[k] - 1]));
+        assert_false(caller_has_group(c, groups[0] + counts[k]));
+        free(c);
+    }
 }
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(zeros_are_mended_anywhere_and_while_the_writer_runs)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(every_thread_belongs_to_its_process), cmocka_unit_test(all_groups_count)};
 
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -24,6 +24,8 @@ type Options struct {
 	Nodes int    // 0: one
 	Mount bool   // a mount per node, Node.Mount
 	Host  string // in URLs; empty: 127.0.0.1
+	// MountOptions follow the directory in --mount, each with a comma before it.
+	MountOptions string
 	// Flags returns further arguments of a node's command line, or nil.
 	Flags func(n *Node) []string
 	// Command changes the words of a node's command line, to run it by another program that execs it.
@@ -35,6 +37,9 @@ type Options struct {
 	// MayLeave: the cleanup does not call a mount that is left an error (tests that kill front ends).
 	MayLeave bool
 }
+
+// Patient are the MountOptions of tests that stop a front end. However long that takes, the supervisor does not restart it.
+const Patient = ",timeout=300"
 
 // Cluster is a set of nodes that were told of each other.
 type Cluster struct {

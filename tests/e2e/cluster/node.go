@@ -96,7 +96,7 @@ func (n *Node) Args() []string {
 		args = append(args, "--heartbeat-interval", strconv.Itoa(o.HeartbeatMS))
 	}
 	if n.Mount != "" {
-		args = append(args, "--mount", n.Mount)
+		args = append(args, "--mount", n.Mount+o.MountOptions)
 	}
 	if o.Flags != nil {
 		args = append(args, o.Flags(n)...)

@@ -302,7 +302,7 @@ func TestTheLogIsDumpedWhole(t *testing.T) {
 
 // Without --socket the current directory is looked at first. In a mount that hangs this ends with words, not never.
 func TestAMountThatHangsKeepsNobody(t *testing.T) {
-	n := cluster.Start(t, cluster.Options{Nodes: 1, Mount: true}).Nodes[0]
+	n := cluster.Start(t, cluster.Options{Nodes: 1, Mount: true, MountOptions: cluster.Patient}).Nodes[0]
 	mount := n.Child(" -o node=")
 	if mount == 0 {
 		t.Fatal("the process of the mount is not found")

@@ -171,7 +171,7 @@ func TestTopShowsLocks(t *testing.T) {
 
 // A mount that answers nobody keeps top from nothing: it asks none.
 func TestTopDoesNotWaitForAMount(t *testing.T) {
-	n := cluster.Start(t, cluster.Options{Nodes: 1, Mount: true}).Nodes[0]
+	n := cluster.Start(t, cluster.Options{Nodes: 1, Mount: true, MountOptions: cluster.Patient}).Nodes[0]
 	mount := n.Child(" -o node=")
 	if mount == 0 {
 		t.Fatal("the process of the mount is not found")
@@ -379,7 +379,7 @@ func metrics(t *testing.T, n *cluster.Node) string {
 
 // What a mount says of itself is there without asking it, and goes with it.
 func TestMountsAreShown(t *testing.T) {
-	c := cluster.Start(t, cluster.Options{Nodes: 1, Mount: true})
+	c := cluster.Start(t, cluster.Options{Nodes: 1, Mount: true, MountOptions: cluster.Patient})
 	n := c.Nodes[0]
 	write(t, n.Mount, map[string]string{"a": "v"})
 	status := func(pattern string) {

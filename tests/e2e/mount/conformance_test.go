@@ -293,7 +293,7 @@ func TestEventsOfProgramsAreThoseOfALocalDisk(t *testing.T) {
 
 // Each change is told by itself, also if it is over by the time that a mount reads of it: the mount is stopped meanwhile.
 func TestChangesInARowAreToldOneByOne(t *testing.T) {
-	c := three(t)
+	c := threeMounted(t, cluster.Patient, "--no-sidecar")
 	local := cluster.TempDir(t)
 	for i, one := range rapid {
 		there := c.Nodes[1+i%2]

@@ -51,12 +51,17 @@ func three(t testing.TB) *cluster.Cluster {
 
 func threeWith(t testing.TB, flags ...string) *cluster.Cluster {
 	t.Helper()
+	return threeMounted(t, "", flags...)
+}
+
+func threeMounted(t testing.TB, options string, flags ...string) *cluster.Cluster {
+	t.Helper()
 	cluster.Need(t, "quorumfsd", "quorumfs", "quorumctl")
 	if os.Geteuid() != 0 {
 		t.Skip("needs root to mount")
 	}
 	cluster.NeedMounts(t)
-	c := cluster.Start(t, cluster.Options{Nodes: 3, Mount: true, Flags: func(*cluster.Node) []string { return flags }})
+	c := cluster.Start(t, cluster.Options{Nodes: 3, Mount: true, MountOptions: options, Flags: func(*cluster.Node) []string { return flags }})
 	upgraded(t, c.Nodes[0])
 	return c
 }

@@ -22,7 +22,7 @@ func withUsers(t *testing.T) (c *cluster.Cluster, ctl func(string), bound func(*
 	c = cluster.Start(t, cluster.Options{Nodes: 2, Mount: true, Flags: func(n *cluster.Node) []string {
 		os.MkdirAll(bound(n), 0o755)
 		os.WriteFile(filepath.Join(n.Cluster.Dir, "password"), []byte("of ann\n"), 0o600)
-		return []string{"--no-sidecar", "--mount", bound(n) + ",user=ann,password-file=" + filepath.Join(n.Cluster.Dir, "password")}
+		return []string{"--no-sidecar", "--mount", bound(n) + cluster.Patient + ",user=ann,password-file=" + filepath.Join(n.Cluster.Dir, "password")}
 	}})
 	n := c.Nodes[0]
 	upgraded(t, n)

@@ -532,7 +532,7 @@ func TestAMountOutlivesItsNode(t *testing.T) {
 
 // A mount that stood still while a tree was made and removed, twice, tells the difference, and goes on telling what comes then.
 func TestAMountThatStoodStillCatchesUp(t *testing.T) {
-	c := three(t)
+	c := threeMounted(t, cluster.Patient, "--no-sidecar")
 	a, n := c.Nodes[0].Mount, c.Nodes[2]
 	tree := "for i in 1 2 3 4 5 6; do mkdir -p t/$i/x/y; for k in 1 2 3; do echo $i > t/$i/$k; echo $k > t/$i/x/y/$k; done; ln -s x t/$i/l; done"
 	shell(t, a, tree)
@@ -590,7 +590,7 @@ func events(w *Watcher, dir string) []Event {
 // A node goes over to another copy of its store while it runs: its mount reads on there. Who watches hears of every change once, also
 // of those that came while the front end stood still, and handles stay.
 func TestANewEpochIsNothingToWatchers(t *testing.T) {
-	c := threeWith(t)
+	c := threeMounted(t, cluster.Patient)
 	a, n := c.Nodes[0].Mount, c.Nodes[1]
 	shell(t, a, "mkdir d e; echo one > d/kept; echo old > d/changed; echo x > d/removed; echo y > d/moved; mkdir d/sub")
 	same(t, a, n.Mount)

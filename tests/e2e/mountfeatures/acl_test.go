@@ -1,6 +1,7 @@
 package mountfeatures
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -277,97 +278,47 @@ subprocess.check_call(["umount", bound])
 	}
 }
 
-// ls -l asks of each file whether it has a list. It is told that there are none, as long as nobody has set one; nobody else is.
-func TestListingsNeedNotAskEachFileForAList(t *testing.T) {
-	const access, files, nobody = "system.posix_acl_access", 100, 65534
-	c := nodes(t, 2)
-	n, other := c.Nodes[0], c.Nodes[1]
+// What a program is told about attributes does not depend on how often it asks, or on the size of its buffer.
+func TestEveryQuestionAboutAttributesIsAnswered(t *testing.T) {
+	n := nodes(t, 1).Nodes[0]
 	upgraded(t, n)
-	shell(t, n.Mount, fmt.Sprintf(`for i in {1..%d}; do echo text > $i; chmod 664 $i; done; mkdir d`, files))
-	over := make(chan struct{})
-	defer close(over)
-	refused := func(user uintptr, name string, value []byte) (count int) {
-		t.Helper()
-		done := make(chan error)
-		go func() {
-			runtime.LockOSThread() // one for each call, and none may end before the nodes, which it may have started
-			defer runtime.UnlockOSThread()
-			syscall.RawSyscall(syscall.SYS_SETFSUID, user, 0, 0)
-			var failed error
-			for i := 1; i <= files && failed == nil; i++ {
-				if _, err := syscall.Getxattr(in(n, fmt.Sprint(i)), name, value); err == syscall.EOPNOTSUPP {
-					count++
-				} else if err != syscall.ENODATA {
-					failed = fmt.Errorf("%s of %d: %v", name, i, err)
-				}
-			}
-			for i := 1; i <= files && failed == nil; i++ {
-				_, failed = os.ReadFile(in(n, fmt.Sprint(i)))
-			}
-			syscall.RawSyscall(syscall.SYS_SETFSUID, 0, 0, 0)
-			done <- failed
-			<-over
-		}()
-		if err := <-done; err != nil {
-			t.Fatal(err)
+	shell(t, n.Mount, `touch f; for k in {0..7}; do setfattr -n user.build.label.$k -v v f; done`)
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	const namesBytes = 152 // of these names, and of the buffer that ls uses
+	for i := range 100 {
+		if size, err := syscall.Listxattr(in(n, "f"), make([]byte, namesBytes)); size != namesBytes || err != nil {
+			t.Fatalf("listing %d: %d bytes, %v", i, size, err)
 		}
-		return count
-	}
-	if refused(0, access, nil) == 0 {
-		t.Error("a program that asks whether files have a list is never told that none has")
-	}
-	// Newer ones list the names of attributes first. Refused that, they ask for the list, and stop when that is refused too.
-	refusedNames := func(size int) (count int) {
-		t.Helper()
-		done := make(chan string)
-		go func() {
-			runtime.LockOSThread()
-			defer runtime.UnlockOSThread()
-			failed := ""
-			for i := 1; i <= files && failed == ""; i++ {
-				if _, err := syscall.Listxattr(in(n, fmt.Sprint(i)), make([]byte, size)); err == nil {
-					continue
-				} else if err != syscall.EOPNOTSUPP {
-					failed = err.Error()
-				}
-				if _, err := syscall.Getxattr(in(n, fmt.Sprint(i)), access, nil); err != syscall.EOPNOTSUPP {
-					failed = fmt.Sprintf("%d has no names of attributes, but %v", i, err)
-				}
-				count++
-			}
-			done <- failed
-			<-over
-		}()
-		if failed := <-done; failed != "" {
-			t.Fatal(failed)
+		if _, err := syscall.Getxattr(in(n, "f"), "system.posix_acl_access", nil); err != syscall.ENODATA {
+			t.Fatalf("question %d for the ACL: %v", i, err)
 		}
-		return count
 	}
-	if count := refusedNames(152); count == 0 || count > 5 {
-		t.Errorf("a program that looks for lists among the names of attributes was refused %d times", count)
-	}
-	if count := refusedNames(256) + refusedNames(0); count != 0 {
-		t.Errorf("programs that want the names of attributes were refused %d times", count)
-	}
-	if count := refused(0, access, make([]byte, 100)); count != 0 {
-		t.Errorf("a program that asks for lists was refused %d times", count)
-	}
-	if count := refused(nobody, "user.none", nil); count != 0 { // the kernel asks for lists to see whether he may
-		t.Errorf("a user who may read the files was refused %d times", count)
-	}
-	list := "\x02\x00\x00\x00" // of owner, user 77, group, mask and others
-	for _, entry := range []string{"\x01\x00\x07\x00\xff\xff\xff\xff", "\x02\x00\x04\x00\x4d\x00\x00\x00",
-		"\x04\x00\x05\x00\xff\xff\xff\xff", "\x10\x00\x05\x00\xff\xff\xff\xff", "\x20\x00\x05\x00\xff\xff\xff\xff"} {
-		list += entry
-	}
-	if err := syscall.Setxattr(in(other, "d"), "system.posix_acl_default", []byte(list), 0); err != nil {
+}
+
+// asOnDisk runs a Python program on a local disk and on a mount, and expects the same output.
+func asOnDisk(t *testing.T, n *cluster.Node, mount, program string) {
+	t.Helper()
+	path, disk := filepath.Join(n.Cluster.Dir, "program.py"), filepath.Join(n.Cluster.Dir, "disk")
+	if err := errors.Join(os.WriteFile(path, []byte(aclProgram+program), 0o644), os.Mkdir(disk, 0o755)); err != nil {
 		t.Fatal(err)
 	}
-	cluster.Until(t, "there is a list everywhere", func() (bool, string) {
-		_, err := syscall.Getxattr(in(n, "d"), "system.posix_acl_default", nil)
-		return err == nil, fmt.Sprint(err)
-	})
-	if count := refused(0, access, nil) + refusedNames(152); count != 0 {
-		t.Errorf("with a list in the cluster, %d files were said to have none ever", count)
+	if out, err := try(disk, "setfacl -m u:1:r . && setfacl -b ."); err != nil {
+		t.Skip("needs setfacl, and ACLs on the local disk: ", out)
 	}
+	if want, got := shell(t, disk, "python3 "+path), shell(t, mount, "python3 "+path); got != want {
+		t.Errorf("on the mount\n%s\non the disk\n%s", got, want)
+	}
+}
+
+func TestAllGroupsOfACallerCount(t *testing.T) {
+	c, shared := accessible(t)
+	asOnDisk(t, c.Nodes[0], shared(c.Nodes[0]), `
+for count in 100, 5000:
+    for group in 4999 + count, 5000 + count:
+        d = f"{count}.{group}"
+        os.mkdir(d); os.chown(d, 4000, group); os.chmod(d, 0o2770)
+        by(4000, 4000, range(5000, 5000 + count), give, d, (OWNER, 7), (USER, 5, 4001), (OWNING, 7), (MASK, 7), (OTHERS, 0))
+        show(d)
+`)
 }
