@@ -17,6 +17,7 @@
 #define ACL_NOTE "lists"                       /* of inode number 0: the cluster has or had lists; store/old_rights.c */
 #define ACL_LABEL "security.selinux"
 #define ACL_LABEL_NOTE "labels"                /* of inode number 0: some file has or had a label */
+#define ACL_NONE "-"                           /* in a command, in place of a list: the new file has none */
 #define ACL_MAX_BYTES 4096                     /* what the kernel passes on to FUSE */
 
 struct acl_subject {

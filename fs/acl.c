@@ -12,17 +12,22 @@ bool acl_is_list(const char *name)
     return strcmp(name, ACL_ACCESS) == 0 || strcmp(name, ACL_DEFAULT) == 0;
 }
 
-bool acl_cluster_knows(const struct mount *m)
+static bool cluster_has_reached(const struct mount *m, uint32_t version)
 {
     struct store_read *newest;
     struct store_meta meta;
-    bool knows = store_read_meta(m->read, &meta) == 0 && meta.cluster_version >= VERSION_0_3;
+    bool knows = store_read_meta(m->read, &meta) == 0 && meta.cluster_version >= version;
 
     if (knows || store_read_begin(m->store, &newest) < 0)
         return knows;
-    knows = store_read_meta(newest, &meta) == 0 && meta.cluster_version >= VERSION_0_3;
+    knows = store_read_meta(newest, &meta) == 0 && meta.cluster_version >= version;
     store_read_end(newest);
     return knows;
+}
+
+bool acl_cluster_knows(const struct mount *m)
+{
+    return cluster_has_reached(m, VERSION_0_3);
 }
 
 /* The list with what the mode says; NULL without memory. */
@@ -67,18 +72,16 @@ int acl_get(const struct mount *m, const struct inode *i, const char *name, stru
     struct stat st;
     int rc;
 
-    if (i->fresh) /* it will get this when it is committed */
-        rc = is_access && i->parent != NULL
-                 ? store_xattr_get_ino(m->read, i->parent->ino, slice_from_str(ACL_DEFAULT), arena, &list)
-                 : -ENODATA;
-    else
+    if (i->fresh) {
+        list = is_access && i->buffer != NULL ? i->buffer->acl : slice_make(NULL, 0);
+        rc = list.len != 0 ? 0 : -ENODATA;
+    } else {
         rc = store_xattr_get_ino(m->read, i->ino, slice_from_str(name), arena, &list);
+    }
     if (rc == 0 && acl_check(list) < 0)
         rc = -EUCLEAN;
     if (rc == -ENODATA && is_access && inode_is_dead(&m->inodes, i))
         return list_of_dead(m, i, arena, ret_list);
-    if (rc == 0 && i->fresh && acl_is_mode(list))
-        rc = -ENODATA;
     if (rc == 0)
         rc = view_stat(m, i, &st);
     if (rc < 0)
@@ -88,16 +91,35 @@ int acl_get(const struct mount *m, const struct inode *i, const char *name, stru
     return bytes != NULL ? 0 : -ENOMEM;
 }
 
-bool acl_will_have(const struct mount *m, const struct inode *i)
+int acl_inherit(const struct mount *m, const struct inode *dir, struct buffer *b)
 {
     struct slice list;
     struct arena arena;
-    bool has;
+    int rc;
 
     arena_init(&arena);
-    has = i->fresh && acl_get(m, i, ACL_ACCESS, &arena, &list) == 0;
+    rc = acl_get(m, dir, ACL_DEFAULT, &arena, &list);
+    if (rc == 0 && !acl_is_mode(list)) {
+        uint8_t *copy = malloc(list.len);
+
+        if (copy != NULL)
+            b->acl = slice_make(memcpy(copy, list.data, list.len), list.len);
+        rc = copy != NULL ? 0 : -ENOMEM;
+    }
     arena_fini(&arena);
-    return has;
+    return rc == -ENODATA ? 0 : rc;
+}
+
+int acl_into_command(struct waiting *w, const struct buffer *b)
+{
+    if (!cluster_has_reached(w->m, VERSION_0_4))
+        return 0;
+    return arena_copy(&w->arena, b->acl.len != 0 ? b->acl : slice_from_str(ACL_NONE), &w->cmd.file.acl);
+}
+
+bool acl_will_have(const struct inode *i)
+{
+    return i->fresh && i->buffer != NULL && i->buffer->acl.len != 0;
 }
 
 int acl_check_new(const struct mount *m, const struct inode *i, const char *name, struct slice list)

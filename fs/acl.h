@@ -21,8 +21,12 @@ bool acl_is_list(const char *name);
 bool acl_cluster_knows(const struct mount *m);
 /* -ENODATA: the node has none. Whoever may know the mode may know it. */
 int acl_get(const struct mount *m, const struct inode *i, const char *name, struct arena *arena, struct slice *ret_list);
-/* A file that is not committed yet gets one from its directory. */
-bool acl_will_have(const struct mount *m, const struct inode *i);
+/* A file is created in dir and will be committed later: its buffer keeps the list that it inherits now. */
+int acl_inherit(const struct mount *m, const struct inode *dir, struct buffer *b);
+/* w->cmd is the first commit of that file, and gets that list. Below version 0.4 the cluster takes the directory's instead. */
+int acl_into_command(struct waiting *w, const struct buffer *b);
+/* The file is not committed yet and has inherited a list. */
+bool acl_will_have(const struct inode *i);
 /* Whether a node can get it: -EINVAL, -E2BIG, -EACCES, -EOPNOTSUPP. */
 int acl_check_new(const struct mount *m, const struct inode *i, const char *name, struct slice list);
 /* A list that says no more than a mode is one, and is committed with what is being written: cp -p and install set it so. False:

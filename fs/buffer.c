@@ -95,6 +95,7 @@ void buffer_free(struct buffer *b)
     b->budget->used_bytes -= b->cap;
     spans_clear(&b->written_at);
     spans_clear(&b->sent);
+    free((void *)b->acl.data);
     free(b->data);
     free(b);
 }

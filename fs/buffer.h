@@ -74,6 +74,7 @@ struct buffer {
     uint64_t committed; /* the changes up to there */
     int64_t mtime_ns;  /* shown before the commit */
     struct attrs attrs; /* set meanwhile, to be committed with the content; ATTR_MTIME: an explicit one */
+    struct slice acl;   /* of a new file: the access list that it inherited when it was created. Owned; empty: none */
     uint64_t dirty_since_ms;
     struct changer by; /* who wrote last */
 };

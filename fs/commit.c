@@ -3,6 +3,7 @@
 #include <errno.h>
 
 #include "base/parts.h"
+#include "fs/acl.h"
 #include "fs/ahead.h"
 #include "fs/misplaced.h"
 
@@ -267,8 +268,11 @@ static int set_command(struct waiting *c, struct inode *i)
             f->flags |= FILE_CREATE | FILE_EXCLUSIVE; /* of what somebody else has made meanwhile: adopted() */
             f->attrs.has |= ATTR_INO;
             f->attrs.ino = i->ino;
+            rc = acl_into_command(c, b);
         }
     }
+    if (rc < 0)
+        goto done;
     if (in_parts)
         rc = set_parts(c, b);
     else if (b->ahead.lease != 0)

@@ -467,7 +467,7 @@ static void create_fresh(struct waiting *w)
     changer_note_name(&i->buffer->by, w->req);
     ops_told(m, w->dir, w->name, i);
     ops_names_changed(m, w->dir);
-    if (view_stat(m, i, &st) < 0) {
+    if (acl_inherit(m, w->dir, i->buffer) < 0 || view_stat(m, i, &st) < 0) {
         nodes_detach(m, i);
         commit_rest(m, i);
         wait_fail(w, EIO);

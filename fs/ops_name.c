@@ -517,9 +517,10 @@ static int set_rename(struct waiting *w, const struct view *from, const struct v
         f->attrs.has |= ATTR_INO;
         f->attrs.ino = i->ino;
         f->ino = 0; /* the cluster does not know it; who made the name meanwhile is moved, with this content */
+        rc = acl_into_command(w, i->buffer);
     }
     w->changes = i->buffer->changes;
-    return arena_copy(&w->arena, buffer_content(i->buffer), &f->value);
+    return rc < 0 ? rc : arena_copy(&w->arena, buffer_content(i->buffer), &f->value);
 }
 
 static int check_rename(struct waiting *w, const struct view *from, const struct view *to)

@@ -198,7 +198,7 @@ void ops_listxattr(fuse_req_t req, fuse_ino_t id, size_t size)
         rc = rights_ask_node(m, i, AUTH_READ);
     if (rc == 0 && p.kind == NAME_NODE && !i->fresh)
         rc = store_xattr_list_ino(m->read, i->ino, add_name, &l);
-    else if (rc == 0 && acl_will_have(m, i))
+    else if (rc == 0 && acl_will_have(i))
         rc = add_name(&l, slice_from_str(ACL_ACCESS), 0);
     if (rc < 0 && rc != -ENOENT)
         fuse_reply_err(req, errno_of(rc));

@@ -59,6 +59,8 @@ uint32_t command_version(const struct command *cmd)
         version = VERSION_0_3; /* others would not look at the directories */
     if (cmd->kind == COMMAND_TXN && command_txn_is_long(&cmd->txn))
         version = VERSION_0_3; /* others answer that it has too many operations */
+    if (is_file_kind(cmd->kind) && cmd->file.acl.len != 0)
+        version = VERSION_0_4; /* older members would give the file the default ACL of its directory */
     return cmd->min_version > version ? cmd->min_version : version;
 }
 

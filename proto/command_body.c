@@ -31,6 +31,7 @@ static void emit_file(struct wire_out *o, const struct file_op *op)
     wire_int(o, 9, op->fence);
     wire_uint(o, 10, op->dir_ino);
     wire_uint(o, 11, op->dir_ino2);
+    wire_bytes(o, 15, op->acl);
 }
 WIRE_MESSAGE(file, const struct file_op *)
 
@@ -182,6 +183,9 @@ int body_file_decode(struct slice in, struct file_op *ret_op)
             break;
         case 11:
             op.dir_ino2 = wire_get_uint(&r, &f);
+            break;
+        case 15:
+            wire_get_bytes(&r, &f, &op.acl);
             break;
         }
     }

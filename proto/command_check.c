@@ -8,6 +8,7 @@
 
 #include <stdlib.h>
 
+#include "base/acl.h"
 #include "base/parts.h"
 #include "proto/command_auth.h"
 #include "proto/etcd.h"
@@ -296,6 +297,12 @@ static uint16_t check_parts(const struct file_op *f)
     return plan.bytes > STAGE_TAKE_MAX_BYTES ? STATUS_TOO_LARGE : STATUS_OK;
 }
 
+static bool is_proper_acl(uint16_t kind, struct slice acl)
+{
+    return (kind == COMMAND_FILE_WRITE || kind == COMMAND_FILE_RENAME) &&
+           (slice_equal(acl, slice_from_str(ACL_NONE)) || (acl.len <= ACL_MAX_BYTES && acl_check(acl) == 0));
+}
+
 static uint16_t check_file(uint16_t kind, const struct file_op *f)
 {
     const bool renames = kind == COMMAND_FILE_RENAME;
@@ -315,6 +322,8 @@ static uint16_t check_file(uint16_t kind, const struct file_op *f)
     if ((f->attrs.has & ATTR_SIZE) != 0 && f->attrs.size > STAGE_TAKE_MAX_BYTES)
         return STATUS_TOO_LARGE;
     if ((f->flags & ~(uint32_t)KNOWN_FLAGS) != 0 || (f->attrs.has & ~(uint32_t)KNOWN_ATTRS) != 0)
+        return STATUS_INVALID_REQUEST;
+    if (f->acl.len != 0 && !is_proper_acl(kind, f->acl))
         return STATUS_INVALID_REQUEST;
     if ((f->flags & FILE_NOREPLACE) != 0 && (f->flags & FILE_EXCHANGE) != 0)
         return STATUS_INVALID_REQUEST;

@@ -240,6 +240,7 @@ struct file_op {
     int64_t expect_rev;
     int64_t fence; /* 0: none */
     struct attrs attrs;
+    struct slice acl; /* of a file that WRITE or RENAME creates: its access list, or ACL_NONE. Empty: its directory's default */
 };
 
 /* ---- leases, alarms ---- */

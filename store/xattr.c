@@ -243,10 +243,12 @@ int xattr_forget(struct apply *a, uint64_t ino)
 
 int xattr_inherit(struct apply *a, struct slice path, uint64_t ino, uint32_t type)
 {
-    struct slice parent, list;
+    struct slice parent, list = a->cmd->file.acl;
     struct target dir;
     int rc;
 
+    if (list.len != 0) /* the file was created earlier, on a mount; ACL_NONE is no list */
+        return acl_check(list) == 0 && !acl_is_mode(list) ? xattr_put(a, ino, slice_from_str(ACL_ACCESS), list) : 0;
     if (!snap_cluster_reached(a->snap, VERSION_0_3) || a->snap->state.xattr_count == 0 || type == S_IFLNK || path.data[0] != '/')
         return 0;
     rc = view_load(a->snap, view_parent(path, &parent) ? parent : slice_from_str("/"), &dir);

@@ -17,7 +17,7 @@ int xattr_put(struct apply *a, uint64_t ino, struct slice name, struct slice val
 /* Also in place of the one that is. */
 int xattr_replace(struct apply *a, uint64_t ino, struct slice name, struct slice value);
 /* A node of that type was made at the path: it gets the access lists that its directory has for that. What they say of the
- * owner, the mask and others is in its mode already. */
+ * owner, the mask and others is in its mode already. A list that the command has for the file takes their place. */
 int xattr_inherit(struct apply *a, struct slice path, uint64_t ino, uint32_t type);
 /* The node of that number is no more. */
 int xattr_forget(struct apply *a, uint64_t ino);

@@ -426,6 +426,23 @@ static void the_identity_of_a_directory_needs_version_0_3(void **state)
     assert_int_equal(command_version(&cmd), VERSION_0_3);
 }
 
+static void the_acl_of_a_new_file_is_checked_and_needs_version_0_4(void **state)
+{
+    static const uint8_t acl[] = {2, 0, 0, 0, 1, 0, 6, 0, 255, 255, 255, 255, 4, 0, 4, 0, 255, 255, 255, 255,
+                                  32, 0, 0, 0, 255, 255, 255, 255};
+    struct command cmd = {.kind = COMMAND_FILE_WRITE, .file = {.path = str("/a"), .flags = FILE_CREATE, .acl = str("-")}};
+
+    assert_int_equal(command_check(&cmd), STATUS_OK);
+    assert_int_equal(command_version(&cmd), VERSION_0_4);
+    cmd.file.acl = slice_make(acl, sizeof(acl));
+    assert_int_equal(command_check(&cmd), STATUS_OK);
+    cmd.kind = COMMAND_FILE_MKDIR;
+    assert_int_equal(command_check(&cmd), STATUS_INVALID_REQUEST);
+    cmd.kind = COMMAND_FILE_WRITE;
+    cmd.file.acl.len -= 8;
+    assert_int_equal(command_check(&cmd), STATUS_INVALID_REQUEST);
+}
+
 static void parts_of_a_file_are_checked(void **state)
 {
     uint8_t parts[PART_HEADER_BYTES + 1];
@@ -736,6 +753,7 @@ int main(void)
         cmocka_unit_test(answers_are_read_back),
         cmocka_unit_test(single_requests_are_checked_as_in_etcd),
         cmocka_unit_test(requests_past_the_limits_are_too_large),
+        cmocka_unit_test(the_acl_of_a_new_file_is_checked_and_needs_version_0_4),
         cmocka_unit_test(parts_of_a_file_are_checked),
         cmocka_unit_test(a_key_changes_once_in_a_txn),
         cmocka_unit_test(inner_txns_exclude_only_their_own_other_side),

@@ -178,7 +178,7 @@ static void file_commands_agree_with_protobuf_c(void **state)
     for (int i = 0; i < ROUNDS; i++) {
         struct file_op op = {any_bytes(&g), any_bytes(&g), any_bytes(&g), dice_number(&g.d), dice_number(&g.d),
                              dice_number(&g.d), dice_number(&g.d), (uint32_t)dice_number(&g.d), any_int(&g), any_int(&g),
-                             {0}}, op2;
+                             {0}, any_bytes(&g)}, op2;
         Quorumfs__FileCommand *m;
 
         if (any_bool(&g))
@@ -191,6 +191,8 @@ static void file_commands_agree_with_protobuf_c(void **state)
         assert_int_equal(body_file_decode(bytes_slice(&b), &op2), 0);
         same_bytes(op.path, m->path);
         same_bytes(op.path2, m->path2);
+        same_bytes(op.acl, m->acl);
+        assert_true(slice_equal(op.acl, op2.acl));
         same_bytes(op.value, m->value);
         assert_true(op.ino == m->ino && op.ino2 == m->ino2 && op.flags == m->flags &&
                     op.expect_rev == m->expect_rev && op.fence == m->fence);

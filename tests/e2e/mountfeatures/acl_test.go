@@ -322,3 +322,26 @@ for count in 100, 5000:
         show(d)
 `)
 }
+
+// The directory's default ACL changes, or the file leaves the directory, between open() and the first commit.
+func TestADefaultListIsInheritedWhenAFileIsCreated(t *testing.T) {
+	c, shared := accessible(t)
+	asOnDisk(t, c.Nodes[0], shared(c.Nodes[0]), `
+def default(d, user):
+    if user: give(d, (OWNER, 7), (USER, 6, user), (OWNING, 4), (MASK, 6), (OTHERS, 0), name=DEFAULT)
+    else: tries(os.removexattr, d, DEFAULT)
+os.mkdir("other"); default("other", 3)
+for before, after in (None, 1), (1, None), (1, 2):
+    for end in "close", "rename", "move", "attribute":
+        d = f"{before}.{after}.{end}"; name = d + "/f"
+        os.mkdir(d); default(d, before)
+        fd = os.open(name, os.O_WRONLY | os.O_CREAT, 0o660); os.write(fd, b"x")
+        default(d, after); show(name)
+        if end == "attribute": os.setxattr(fd, "user.a", b"")
+        elif end != "close":
+            name, old = d + "/g" if end == "rename" else "other/" + d, name
+            os.rename(old, name)
+        os.close(fd); show(name)
+        by(1, 1, [], read, name)
+`)
+}
