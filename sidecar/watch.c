@@ -142,6 +142,8 @@ static void remove_watch(struct watch *w)
     ids_remove(s, w);
     s->n_progress_notify -= w->progress_notify;
     feed_remove(s->feed, w);
+    if (s->asked.n > 0)
+        feed_kick(s->feed); /* A progress request may have waited for this watch. */
 }
 
 /* ---- requests ---- */
@@ -280,6 +282,8 @@ static struct watch *add_watch(struct watch_stream *s, const struct create *c, i
     s->n_progress_notify += c->progress_notify;
     if (c->start > s->max_start)
         s->max_start = c->start;
+    if (c->start == 0)
+        feed_stream_reached(f, s, revision);
     feed_place(f, w, revision);
     return w;
 }

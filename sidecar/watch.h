@@ -14,16 +14,20 @@
  *   KEY_WAIT    a single key to be read along its chain, KEY_JOB: by a worker just now.
  *   SWEEP_WAIT  a range that waits for the sweep to come by, SWEEP: it is on it.
  *
- *   create: next > tail -> LIVE, else KEY_WAIT or SWEEP_WAIT
+ *   create: next > horizon -> LIVE, else KEY_WAIT or SWEEP_WAIT
  *   LIVE, SWEEP, KEY_JOB -> BEHIND  fall_behind(), an event met a full stream
  *   BEHIND -> KEY_WAIT, SWEEP_WAIT  feed_stream_drained()
- *   KEY_JOB, SWEEP -> LIVE          go_live(), the snapshot that was read to its end is not older than the tail
+ *   KEY_JOB, SWEEP -> LIVE          go_live(), the snapshot that was read to its end is not older than the horizon
+ *
+ * The horizon is the last revision that the feed has read for live watches. It is ahead of the tail while a slice is being
+ * delivered. That slice holds only the events of watches that were live when it was read.
  *
  * Invariants:
  *  1. No queue holds events but a stream's output, which has a limit. Everything else is cursors.
  *  2. The tail moves past a revision when its watchers have been collected (`touches`); all of a revision's events go to
  *     a watcher in one message (or fragments of one), and those of several revisions to one that catches up.
- *  3. Turns are bounded: FEED_TURN_EVENTS messages, slices of the log as limits.h has them. */
+ *  3. Turns are bounded: FEED_TURN_EVENTS messages, slices of the log as limits.h has them.
+ *  4. Progress never goes back: its revision is at least the stream's `reached`, and no later event is at or below it. */
 #ifndef SIDECAR_WATCH_H
 #define SIDECAR_WATCH_H
 
@@ -79,6 +83,7 @@ struct watch_stream {
     struct watch **ids; /* open addressing by id */
     size_t ids_cap, n_watches, n_lagging, n_progress_notify;
     int64_t next_id, max_start;
+    int64_t reached; /* the highest revision of an event that was sent, or at which a watch without a start was created */
     struct progress_asked asked, asked_later; /* later: they must not put off the answer to those that waited before them */
     bool half_closed; /* no further requests: it ends with its last watch */
 };
@@ -149,6 +154,8 @@ void feed_deliver(struct feed *f, struct delivery *d, unsigned *budget); /* unti
 bool delivery_busy(const struct delivery *d);
 
 /* watch_progress.c */
+/* The client will resume behind this revision, so no progress of the stream may name an older one. */
+void feed_stream_reached(struct feed *f, struct watch_stream *s, int64_t revision);
 void feed_request_progress(struct feed *f, struct watch_stream *s, int64_t revision);
 void feed_on_leader(struct feed *f, uint64_t leader);
 void feed_answer_progress(struct feed *f);

@@ -52,11 +52,16 @@ static void queue_catch_up(struct feed *f, struct watch *w)
     }
 }
 
+static int64_t horizon(const struct feed *f)
+{
+    return delivery_busy(&f->live) ? f->live.slice.next - 1 : f->tail;
+}
+
 void feed_go_live(struct feed *f, struct watch *w, int64_t next)
 {
     if (next > w->next)
         w->next = next;
-    if (w->next <= f->tail) { /* the log went on meanwhile: read once more */
+    if (w->next <= horizon(f)) { /* the log went on meanwhile: read once more */
         queue_catch_up(f, w);
         return;
     }
@@ -109,7 +114,7 @@ void feed_place(struct feed *f, struct watch *w, int64_t revision)
         f->tail = f->revision; /* nobody was waiting for what is between */
     w->state = WATCH_IS_LIVE;
     f->n_live++;
-    if (w->next > f->tail)
+    if (w->next > horizon(f))
         list_push_back(&w->group->members[WATCH_LIVE], &w->link);
     else
         queue_catch_up(f, w);
@@ -209,6 +214,7 @@ void feed_send_events(struct feed *f, struct watch *w, const struct slice_event 
         feed_fall_behind(f, w, first);
         return;
     }
+    feed_stream_reached(f, s, last);
     if (s->sink != NULL) {
         w->next = last + 1;
         send_to_sink(s, events, n);
@@ -348,6 +354,8 @@ bool delivery_busy(const struct delivery *d)
 
 void feed_deliver(struct feed *f, struct delivery *d, unsigned *budget)
 {
+    bool answers = d->role == WATCH_LIVE;
+
     while (*budget > 0 && delivery_busy(d)) {
         if (d->at_touch < d->n_touches) {
             struct touch *t = &d->touches[d->at_touch++];
@@ -357,6 +365,9 @@ void feed_deliver(struct feed *f, struct delivery *d, unsigned *budget)
                 deliver_one(f, d, t);
             }
         } else {
+            if (answers) /* A busy feed may never end a turn between two revisions, where all streams can be answered. */
+                feed_answer_progress(f);
+            answers = false;
             collect(f, d);
         }
     }

@@ -19,6 +19,14 @@ static bool starts_later(const struct watch_stream *s, int64_t revision)
     return false;
 }
 
+void feed_stream_reached(struct feed *f, struct watch_stream *s, int64_t revision)
+{
+    if (revision > s->reached)
+        s->reached = revision;
+    if (revision > f->revision)
+        f->revision = revision; /* It was read before it was announced, and the tail has to follow. */
+}
+
 void feed_answer_progress(struct feed *f)
 {
     int64_t revision = delivered(f);
@@ -27,7 +35,7 @@ void feed_answer_progress(struct feed *f)
     {
         struct watch_stream *s = LIST_ITEM(it, struct watch_stream, progress_link);
 
-        if (s->n_lagging > 0 || starts_later(s, revision))
+        if (s->n_lagging > 0 || s->reached > revision || starts_later(s, revision))
             continue;
         while (s->asked.n > 0 && s->asked.revision <= revision) {
             for (size_t i = 0; i < s->asked.n; i++) /* as etcd: an answer for each */

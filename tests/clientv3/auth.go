@@ -36,7 +36,7 @@ func as(t *testing.T, user, password string, nodes ...*cluster.Node) *clientv3.C
 	for _, n := range nodes {
 		endpoints = append(endpoints, n.Endpoint())
 	}
-	c, err := clientv3.New(clientv3.Config{Endpoints: endpoints, DialTimeout: cluster.Bound, TLS: cluster.ClientTLS(), Logger: zap.NewNop(),
+	c, err := NewClient(t, clientv3.Config{Endpoints: endpoints, DialTimeout: cluster.Bound, TLS: cluster.ClientTLS(), Logger: zap.NewNop(),
 		Username: user, Password: password})
 	if err != nil {
 		t.Fatalf("%s: %v", user, err)

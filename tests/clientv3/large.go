@@ -16,7 +16,7 @@ func LargeValues(t *testing.T) {
 	flags := []string{"--max-request-bytes=8388608"}
 	n := cluster.Start(t, cluster.Options{Flags: func(*cluster.Node) []string { return flags }}).Nodes[0]
 	open := func() *clientv3.Client {
-		client, err := clientv3.New(clientv3.Config{Endpoints: []string{n.Endpoint()}, DialTimeout: cluster.Bound, TLS: cluster.ClientTLS(),
+		client, err := NewClient(t, clientv3.Config{Endpoints: []string{n.Endpoint()}, DialTimeout: cluster.Bound, TLS: cluster.ClientTLS(),
 			Logger: zap.NewNop(), MaxCallSendMsgSize: 16 << 20})
 		if err != nil {
 			t.Fatal(err)

@@ -46,7 +46,7 @@ func Program(t *testing.T, one, three *cluster.Cluster) {
 
 	url := fmt.Sprintf(cluster.Scheme()+"://127.0.0.1:%d", cluster.FreePort(t))
 	cmd, words := start("--listen-client-urls", url, "--watch-progress-notify-interval", "100ms")
-	c, err := clientv3.New(clientv3.Config{Endpoints: []string{url}, DialTimeout: cluster.Bound, TLS: cluster.ClientTLS(), Logger: zap.NewNop()})
+	c, err := NewClient(t, clientv3.Config{Endpoints: []string{url}, DialTimeout: cluster.Bound, TLS: cluster.ClientTLS(), Logger: zap.NewNop()})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -53,7 +53,7 @@ func Secure(t *testing.T, one, three *cluster.Cluster) {
 		{"unixs://" + sealed, local, nil},
 		{"https://" + only, mine, []grpc.DialOption{grpc.WithDefaultCallOptions(grpc.UseCompressor(gzip.Name))}},
 	} {
-		client, err := clientv3.New(clientv3.Config{Endpoints: []string{x.endpoint}, DialTimeout: cluster.Bound, TLS: x.tls,
+		client, err := NewClient(t, clientv3.Config{Endpoints: []string{x.endpoint}, DialTimeout: cluster.Bound, TLS: x.tls,
 			DialOptions: x.options, Logger: zap.NewNop()})
 		if err != nil {
 			t.Fatal(err)
@@ -76,7 +76,7 @@ func Secure(t *testing.T, one, three *cluster.Cluster) {
 		endpoint string
 		tls      *tls.Config
 	}{"no certificate": {"https://" + only, nobody}, "plain at the port of TLS": {"http://" + only, nil}} {
-		client, err := clientv3.New(clientv3.Config{Endpoints: []string{x.endpoint}, TLS: x.tls, Logger: zap.NewNop()})
+		client, err := NewClient(t, clientv3.Config{Endpoints: []string{x.endpoint}, TLS: x.tls, Logger: zap.NewNop()})
 		if err == nil {
 			ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 			_, err = client.Get(ctx, "/secure")

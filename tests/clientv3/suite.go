@@ -30,7 +30,7 @@ var Another bool
 // ofTheServer are the tests whose subject no version of the client changes: limits and memory of the server, bytes that the test sends itself,
 // programs beside the client. With QUORUMFS_SOAK each version runs them.
 var ofTheServer = []string{"LongRange", "BigRange", "RangeStream", "Unimplemented", "Secure", "Health", "HTTP", "Metrics",
-	"NeverReadsConnection", "NeverReadsStream", "Hashes", "Storm", "Etcdctl", "EtcdctlMore", "CompactPhysical", "NewestCompacted", "RangeOvertaken",
+	"WatchJoinsBusyFeed", "NeverReadsConnection", "NeverReadsStream", "Hashes", "Storm", "Etcdctl", "EtcdctlMore", "CompactPhysical", "NewestCompacted", "RangeOvertaken",
 	"AuthJWT", "Program", "Mount", "Quota", "Limits", "LargeValues", "Garbage"}
 
 func asked(name string) bool { return !Another || Soak() || !slices.Contains(ofTheServer, name) }
@@ -92,6 +92,7 @@ func Watches(t *testing.T) {
 		{"WatchOptions", WatchOptions},
 		{"WatchRaw", WatchRaw},
 		{"WatchProgress", WatchProgress},
+		{"WatchJoinsBusyFeed", WatchJoinsBusyFeed},
 		{"WatchTxnTogether", WatchTxnTogether},
 		{"Birth", Birth},
 		{"ManyStreams", ManyStreams},
@@ -179,7 +180,7 @@ func connect(t testing.TB, nodes ...*cluster.Node) *clientv3.Client {
 	for _, n := range nodes {
 		endpoints = append(endpoints, n.Endpoint())
 	}
-	c, err := clientv3.New(clientv3.Config{Endpoints: endpoints, DialTimeout: cluster.Bound, TLS: cluster.ClientTLS(), Logger: zap.NewNop()})
+	c, err := NewClient(t, clientv3.Config{Endpoints: endpoints, DialTimeout: cluster.Bound, TLS: cluster.ClientTLS(), Logger: zap.NewNop()})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,6 +12,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	suite "quorumfs.test/clientv3"
 	"quorumfs.test/e2e/cluster"
 )
 
@@ -29,7 +30,7 @@ func TestClientsTakeLargeFiles(t *testing.T) {
 	n := cluster.Start(t, cluster.Options{Nodes: 1, Flags: func(*cluster.Node) []string {
 		return []string{"--mount", dir + ",max_file_bytes=67108864"}
 	}}).Nodes[0]
-	c, err := clientv3.New(clientv3.Config{Endpoints: []string{n.ClientURL}, TLS: cluster.ClientTLS(), MaxCallRecvMsgSize: math.MaxInt32})
+	c, err := suite.NewClient(t, clientv3.Config{Endpoints: []string{n.ClientURL}, TLS: cluster.ClientTLS(), MaxCallRecvMsgSize: math.MaxInt32})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,6 +12,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	suite "quorumfs.test/clientv3"
 	"quorumfs.test/e2e/cluster"
 )
 
@@ -25,7 +26,7 @@ func TestClientsTakeTheLargestRevision(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	c, err := clientv3.New(clientv3.Config{Endpoints: []string{n.ClientURL}, TLS: cluster.ClientTLS(), MaxCallRecvMsgSize: math.MaxInt32})
+	c, err := suite.NewClient(t, clientv3.Config{Endpoints: []string{n.ClientURL}, TLS: cluster.ClientTLS(), MaxCallRecvMsgSize: math.MaxInt32})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
+	"quorumfs.test/e2e/cluster"
 )
 
 const bound = 30 * time.Second
@@ -169,6 +170,9 @@ func (s *server) watch(ctx context.Context, create *pb.WatchCreateRequest) strin
 	if first.Canceled {
 		return out.String()
 	}
+	var order cluster.WatchOrder
+	order.Create(create.StartRevision)
+	order.Check(cluster.WatchAnswer{ID: first.WatchId, Revision: first.Header.GetRevision(), Created: true})
 	// Asked again and again, since etcd answers only if all is told at that moment.
 	asked := time.NewTicker(20 * time.Millisecond)
 	defer asked.Stop()
@@ -189,8 +193,13 @@ func (s *server) watch(ctx context.Context, create *pb.WatchCreateRequest) strin
 		if err != nil {
 			return out.String() + " error: " + err.Error()
 		}
+		a := cluster.WatchAnswer{ID: r.WatchId, Revision: r.Header.GetRevision(), Canceled: r.Canceled, Fragment: r.Fragment}
 		for _, e := range r.Events {
 			fmt.Fprint(&out, " event: ", e)
+			a.Events = append(a.Events, e.Kv.ModRevision)
+		}
+		if err := order.Check(a); err != nil {
+			fmt.Fprint(&out, " out of order: ", err)
 		}
 		if r.Canceled || r.WatchId == -1 {
 			mask(r.Header)
