@@ -463,13 +463,17 @@ static int take_dir_time(struct backup_in *j, struct slice key, struct slice val
     return rc < 0 ? fail(j, rc, "%s is damaged: invalid time of a directory", j->path) : 0;
 }
 
+static void tell_of_user(void *arg, const char *text)
+{
+    tell(arg, "%s", text);
+}
+
 static int take_users(struct backup_in *j)
 {
-    int rc = users_from_etcd(&j->bolt, j->import);
+    int rc = users_from_etcd(&j->bolt, j->import, &(struct users_report){tell_of_user, j});
 
     if (rc == -EINVAL)
-        return fail(j, rc, "%s: a user, role or permission exceeds the limits of quorumfs (names can have up to 500 bytes)",
-                    j->path);
+        return fail(j, rc, "%s: a user or role cannot be restored; change it in etcd and save a new backup", j->path);
     return rc < 0 ? fail_file(j, rc) : 0;
 }
 

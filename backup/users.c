@@ -4,18 +4,20 @@
 #include "backup/users.h"
 
 #include <errno.h>
-#include <openssl/evp.h>
+#include <stdarg.h>
+#include <stdio.h>
 
 #include "proto/wire.h"
 #include "store/auth.h"
 
-#define SECRET_BYTES 32
+#define SHOWN_NAME_BYTES 64
 
 /* ---- from etcd ---- */
 
 struct taking {
     struct store_import *to;
-    EVP_MD_CTX *digest; /* of the users: what tokens are signed with */
+    const struct users_report *report;
+    struct arena arena; /* of one role */
 };
 
 typedef int (*row_fn)(struct taking *t, struct slice key, struct slice value);
@@ -45,34 +47,93 @@ static int change(struct taking *t, uint16_t kind, const struct auth_op *op)
     return store_import_command(t->to, &cmd);
 }
 
-static int take_permission(struct taking *t, struct slice role, struct slice message)
+/* Tells the operator about a user or role. The name comes from the file, so only its printable bytes are shown. */
+static void __attribute__((format(printf, 4, 5))) tell(struct taking *t, const char *kind, struct slice name,
+                                                       const char *format, ...)
 {
-    struct auth_op op = {.role = role};
+    char shown[SHOWN_NAME_BYTES + 1] = "", what[200], text[320];
+    va_list args;
+
+    for (size_t i = 0; i < name.len && i < SHOWN_NAME_BYTES; i++)
+        shown[i] = name.data[i] >= ' ' && name.data[i] < 0x7f ? (char)name.data[i] : '?';
+    va_start(args, format);
+    vsnprintf(what, sizeof(what), format, args);
+    va_end(args);
+    snprintf(text, sizeof(text), "%s '%s%s' %s", kind, shown, name.len > SHOWN_NAME_BYTES ? "..." : "", what);
+    t->report->tell(t->report->arg, text);
+}
+
+static int decode_permission(struct slice message, struct auth_permission *ret_permission)
+{
     struct reader r = reader_make(message);
     struct wire_field f;
 
+    *ret_permission = (struct auth_permission){.access = AUTH_READ};
     while (wire_next(&r, &f)) {
         if (f.number == 1)
-            op.permission.access = (int)wire_get_enum(&r, &f);
+            ret_permission->access = (int)wire_get_enum(&r, &f);
         else if (f.number == 2)
-            wire_get_bytes(&r, &f, &op.permission.key);
+            wire_get_bytes(&r, &f, &ret_permission->key);
         else if (f.number == 3)
-            wire_get_bytes(&r, &f, &op.permission.range_end);
+            wire_get_bytes(&r, &f, &ret_permission->range_end);
     }
-    return reader_status(&r) < 0 ? -EUCLEAN : change(t, COMMAND_ROLE_GRANT, &op);
+    return reader_status(&r) < 0 ? -EUCLEAN : 0;
+}
+
+/* etcd can hold one range several times and allows what any of the entries allows. Here a later grant replaces an earlier one,
+ * so the entries are united first. Older versions of etcd also stored permissions that cover no key. */
+static int collect_permissions(struct taking *t, struct slice value, struct auth_role *role)
+{
+    struct reader r = reader_make(value);
+    size_t cap = 0, invalid = 0;
+    struct auth_permission p;
+    struct wire_field f;
+
+    while (wire_next(&r, &f)) {
+        size_t at = 0;
+
+        if (f.number != 2)
+            continue;
+        if (f.type != WIRE_BYTES || decode_permission(f.bytes, &p) < 0)
+            return -EUCLEAN;
+        if (!auth_permission_is_valid(&p)) {
+            invalid++;
+            continue;
+        }
+        while (at < role->n_permissions &&
+               !(slice_equal(role->permissions[at].key, p.key) && slice_equal(role->permissions[at].range_end, p.range_end)))
+            at++;
+        if (at < role->n_permissions) {
+            if (role->permissions[at].access != p.access)
+                role->permissions[at].access = AUTH_READWRITE;
+            continue;
+        }
+        role->permissions = arena_room(&t->arena, role->permissions, role->n_permissions, &cap, sizeof(p));
+        if (role->permissions == NULL)
+            return -ENOMEM;
+        role->permissions[role->n_permissions++] = p;
+    }
+    if (invalid > 0)
+        tell(t, "role", role->name, "is restored without %zu invalid permission%s, which gave no access in etcd either", invalid,
+             invalid == 1 ? "" : "s");
+    return reader_status(&r) < 0 ? -EUCLEAN : 0;
 }
 
 static int take_role(struct taking *t, struct slice key, struct slice value)
 {
-    const struct auth_op op = {.role = key};
-    struct reader r = reader_make(value);
-    struct wire_field f;
-    int rc = change(t, COMMAND_ROLE_ADD, &op);
+    struct auth_role role = {.name = key};
+    int rc;
 
-    while (rc == 0 && wire_next(&r, &f))
-        if (f.number == 2)
-            rc = take_permission(t, key, f.bytes);
-    return rc == 0 && reader_status(&r) < 0 ? -EUCLEAN : rc;
+    arena_reset(&t->arena);
+    rc = collect_permissions(t, value, &role);
+    if (rc == 0)
+        rc = change(t, COMMAND_ROLE_ADD, &(struct auth_op){.role = key});
+    for (size_t i = 0; rc == 0 && i < role.n_permissions; i++)
+        rc = change(t, COMMAND_ROLE_GRANT, &(struct auth_op){.role = key, .permission = role.permissions[i]});
+    if (rc == -EINVAL)
+        tell(t, "role", key, "cannot be restored: a name can have %d bytes, and the permissions of a role %d bytes",
+             AUTH_NAME_MAX_BYTES, AUTH_ROW_MAX_BYTES);
+    return rc;
 }
 
 static bool has_no_password(struct slice options)
@@ -102,40 +163,54 @@ static int take_user(struct taking *t, struct slice key, struct slice value)
     }
     if (reader_status(&r) < 0)
         return -EUCLEAN;
-    if (EVP_DigestUpdate(t->digest, value.data, value.len) != 1)
-        return -EIO;
+    if (op.hash.len > AUTH_HASH_MAX_BYTES) {
+        tell(t, "user", key, "has an invalid password hash and needs a new password");
+        op.hash = slice_make(NULL, 0);
+    }
     rc = change(t, COMMAND_USER_ADD, &op);
+    if (rc == -EINVAL)
+        tell(t, "user", key, "cannot be restored: a name can have %d bytes", AUTH_NAME_MAX_BYTES);
     r = reader_make(value);
-    while (rc == 0 && wire_next(&r, &f))
-        if (f.number == 3) {
-            op.role = f.bytes;
-            rc = change(t, COMMAND_USER_GRANT_ROLE, &op);
+    while (rc == 0 && wire_next(&r, &f)) {
+        if (f.number != 3)
+            continue;
+        op.role = f.bytes;
+        rc = change(t, COMMAND_USER_GRANT_ROLE, &op);
+        if (rc == -EINVAL) { /* etcd passes over such a role too */
+            tell(t, "user", key, "is restored without a role that does not exist");
+            rc = 0;
         }
+    }
     return rc;
 }
 
+/* The state gets no secret, because each member restores by itself and all must come to the same state. The first leader
+ * proposes a secret. It can do so from version 0.4 on, and must not have to wait until every member has started. */
 static int take_auth(struct taking *t, struct slice key, struct slice value)
 {
-    uint8_t secret[EVP_MAX_MD_SIZE];
-    const struct auth_op op = {.secret = slice_make(secret, SECRET_BYTES)};
+    const struct command version = {.kind = COMMAND_CLUSTER_VERSION, .cluster_version = {VERSION_0_4}};
+    int rc;
 
     if (!slice_equal(key, slice_from_str("authEnabled")) || value.len != 1 || value.data[0] != 1)
         return 0;
-    return EVP_DigestFinal_ex(t->digest, secret, NULL) == 1 ? change(t, COMMAND_AUTH_ENABLE, &op) : -EIO;
+    rc = change(t, COMMAND_AUTH_ENABLE, &(struct auth_op){0});
+    if (rc == -EINVAL)
+        tell(t, "user", slice_from_str(AUTH_ROOT), "is missing or lacks the role root, although authentication is enabled");
+    return rc == 0 ? store_import_command(t->to, &version) : rc;
 }
 
-int users_from_etcd(struct bolt *b, struct store_import *to)
+int users_from_etcd(struct bolt *b, struct store_import *to, const struct users_report *report)
 {
-    struct taking t = {to, EVP_MD_CTX_new()};
-    int rc = t.digest == NULL || EVP_DigestInit_ex(t.digest, EVP_sha256(), NULL) != 1 ? -ENOMEM : 0;
+    struct taking t = {.to = to, .report = report};
+    int rc;
 
-    if (rc == 0)
-        rc = each_row(b, "authRoles", &t, take_role);
+    arena_init(&t.arena);
+    rc = each_row(b, "authRoles", &t, take_role);
     if (rc == 0)
         rc = each_row(b, "authUsers", &t, take_user);
     if (rc == 0)
         rc = each_row(b, "auth", &t, take_auth);
-    EVP_MD_CTX_free(t.digest);
+    arena_fini(&t.arena);
     return rc;
 }
 

@@ -11,8 +11,14 @@
 #include "etcdfile/bolt.h"
 #include "store/import.h"
 
-/* All of b's. Members that are made of the same file accept each other's tokens. */
-int users_from_etcd(struct bolt *b, struct store_import *to);
+/* Gets one line for each user or role that is not restored as the file has it. */
+struct users_report {
+    void (*tell)(void *arg, const char *text);
+    void *arg;
+};
+
+/* Takes all users and roles of b. Call it behind all keys: with authentication enabled it raises the cluster's version. */
+int users_from_etcd(struct bolt *b, struct store_import *to, const struct users_report *report);
 
 int users_to_etcd(struct store_read *r, struct bolt_tree *users);
 int roles_to_etcd(struct store_read *r, struct bolt_tree *roles);

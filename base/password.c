@@ -65,10 +65,11 @@ bool password_is_hash(struct slice hash)
     return hash.data[2] == 'a' || hash.data[2] == 'b' || hash.data[2] == 'y';
 }
 
-/* Takes as long whatever comes out. What is too long or has a zero byte is compared too, and does not match. */
+/* Takes as long whatever comes out. A password with a zero byte is compared too, and does not match. */
 bool password_matches(struct slice password, struct slice hash)
 {
-    bool possible = password.len <= PASSWORD_MAX_BYTES && !has_zero_byte(password);
+    const struct slice start = slice_make(password.data, password.len < PASSWORD_MAX_BYTES ? password.len : PASSWORD_MAX_BYTES);
+    bool possible = !has_zero_byte(start);
     char setting[PASSWORD_HASH_BYTES + 1], result[PASSWORD_HASH_BYTES + 1];
     unsigned difference = 0;
 
@@ -76,7 +77,7 @@ bool password_matches(struct slice password, struct slice hash)
         return false;
     memcpy(setting, hash.data, hash.len);
     setting[hash.len] = '\0';
-    if (run(possible ? password : slice_make("x", 1), setting, result) < 0)
+    if (run(possible ? start : slice_make("x", 1), setting, result) < 0)
         return false;
     for (size_t i = 0; i < hash.len; i++)
         difference |= (unsigned)(uint8_t)result[i] ^ hash.data[i];

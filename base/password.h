@@ -18,6 +18,7 @@
 
 /* "$2a$10$...". -E2BIG: longer than PASSWORD_MAX_BYTES. -EINVAL: a zero byte, where the library would stop to look. */
 int password_hash(struct slice password, unsigned cost, char ret_hash[PASSWORD_HASH_BYTES + 1]);
+/* Only the first PASSWORD_MAX_BYTES count, as in etcd, whose older versions let users choose longer passwords. */
 bool password_matches(struct slice password, struct slice hash);
 /* The password in a file or an answer: its first line, without the byte-order mark and the carriage return that editors of
  * other systems add. Where data ends a line ends. */

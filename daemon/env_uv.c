@@ -62,6 +62,11 @@ static uint64_t clock_random(void *ctx)
     return z ^ z >> 31;
 }
 
+static int clock_secret(void *ctx, uint8_t *out, size_t len)
+{
+    return getrandom(out, len, 0) == (ssize_t)len ? 0 : -EIO;
+}
+
 static void on_uv_timer(uv_timer_t *t)
 {
     struct env_uv *e = t->data;
@@ -264,7 +269,7 @@ int env_uv_open(uv_loop_t *loop, void (*on_timer)(void *ctx), void *ctx, struct 
 
 void env_uv_tables(struct env_uv *e, struct clock *ret_clock, struct workers *ret_workers)
 {
-    *ret_clock = (struct clock){e, clock_now_ms, clock_wall_ns, clock_random, clock_set_timer};
+    *ret_clock = (struct clock){e, clock_now_ms, clock_wall_ns, clock_random, clock_set_timer, clock_secret};
     *ret_workers = (struct workers){e, workers_submit, workers_idle};
 }
 

@@ -47,7 +47,7 @@ static int read_password(const char *path, char *buf, size_t size, struct slice 
     if (rc < 0)
         return rc;
     *ret_password = password_line(slice_make(buf, (size_t)n));
-    return ret_password->len > PASSWORD_MAX_BYTES ? -E2BIG : 0;
+    return 0;
 }
 
 static int compare(const char *path, struct slice hash, bool *ret_matches)
@@ -93,8 +93,7 @@ int rights_login(struct mount *m)
         int read = compare(path, user.hash, &matches);
 
         if (read < 0) {
-            log_error(&m->log, "password-file=%s: %s", path,
-                      read == -E2BIG ? "a password has at most 72 bytes" : strerror(-read));
+            log_error(&m->log, "password-file=%s: %s", path, strerror(-read));
             rc = -EPERM;
         } else if (!matches && (state.enabled || rc == 0)) {
             log_error(&m->log, "user=%s: unknown user, or wrong password in %s", name, path);

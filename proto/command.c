@@ -40,6 +40,8 @@ static uint32_t kind_version(uint16_t kind)
     bool first = kind <= COMMAND_COMPACT || kind == COMMAND_MEMBER_PUBLISH || kind == COMMAND_ALLOC_INODES ||
                  (kind >= COMMAND_FILE_WRITE && kind <= COMMAND_FILE_SETATTR);
 
+    if (kind == COMMAND_AUTH_SECRET)
+        return VERSION_0_4;
     if (is_auth_kind(kind) || kind == COMMAND_FILE_TXN)
         return VERSION_0_3;
     return first ? 0 : VERSION_0_2;

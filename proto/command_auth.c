@@ -52,7 +52,7 @@ uint16_t command_check_auth(uint16_t kind, const struct auth_op *op)
         return STATUS_ROLE_EMPTY;
     if (op->user.len > AUTH_NAME_MAX_BYTES || op->role.len > AUTH_NAME_MAX_BYTES)
         return STATUS_NAME_TOO_LONG;
-    if (op->hash.len > AUTH_HASH_MAX_BYTES)
+    if (op->hash.len > AUTH_HASH_MAX_BYTES || (kind == COMMAND_AUTH_SECRET && op->secret.len < AUTH_SECRET_BYTES))
         return STATUS_INVALID_REQUEST;
     if (kind == COMMAND_ROLE_GRANT && p->key.len == 0)
         return STATUS_AUTH_INVALID_CHANGE;

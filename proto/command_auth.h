@@ -13,7 +13,7 @@
 
 static inline bool is_auth_kind(uint16_t kind)
 {
-    return kind >= COMMAND_AUTH_ENABLE && kind <= COMMAND_ROLE_REVOKE;
+    return kind >= COMMAND_AUTH_ENABLE && kind <= COMMAND_AUTH_SECRET;
 }
 
 void body_auth_encode(const struct auth_op *op, struct bytes *out);

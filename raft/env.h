@@ -21,6 +21,8 @@ struct clock {
     uint64_t (*random)(void *ctx);
     /* One timer per node: calls node_timer() once at or after that moment; a later call replaces it. */
     void (*set_timer)(void *ctx, uint64_t at_ms);
+    /* Fills out with bytes that nobody can predict; the numbers of random() are predictable. Negative errno. */
+    int (*secret)(void *ctx, uint8_t *out, size_t len);
 };
 
 /* A checkpoint file of another member: its first bytes may be at path already. */

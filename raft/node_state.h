@@ -358,6 +358,8 @@ struct node {
     struct {
         struct compactor compactor;
         uint64_t look_ms, quota_term;
+        uint64_t secret_term;  /* in which this leader has made sure that tokens have a secret; 0: it has to look */
+        uint64_t secret_index; /* of the secret that it proposed last */
         uint64_t room_ms;      /* when to see whether the quota is nearly full, if anything has changed since */
         uint64_t room_index;   /* applied when that was last seen, or the compaction that was proposed then */
         bool version_settled; /* the cluster's is this program's */

@@ -8,6 +8,7 @@
 #include <errno.h>
 
 #include "base/url.h"
+#include "store/auth.h"
 
 #define LOOK_MS 1000
 #define ROOM_LOOK_MS 20
@@ -73,6 +74,35 @@ static void settle_quota(struct node *n, const struct store_meta *meta)
     if (cmd.quota.bytes != meta->quota_bytes)
         proposals_submit_own(n, &cmd, 1, &index);
     n->upkeep.quota_term = core_term(n->core);
+}
+
+/* A restore and the rise to version 0.4 leave authentication without a secret (docs/decisions/034). Logins wait for this
+ * proposal, so it does not wait for the next look. If it fails, the next turn tries again. */
+static void settle_secret(struct node *n)
+{
+    uint8_t secret[AUTH_SECRET_BYTES];
+    struct command cmd = {.kind = COMMAND_AUTH_SECRET, .auth.secret = slice_make(secret, sizeof(secret))};
+    struct store_read *read = NULL;
+    struct auth_state state;
+    struct store_meta meta;
+    int rc;
+
+    if (n->upkeep.secret_term == core_term(n->core) || !leads(n))
+        return;
+    if (n->upkeep.secret_index > n->noop_index && n->upkeep.secret_index > n->applied_index)
+        return;
+    rc = store_read_begin(n->store, &read);
+    if (rc == 0)
+        rc = store_read_meta(read, &meta);
+    if (rc == 0)
+        rc = store_auth_state(read, &state);
+    store_read_end(read);
+    if (rc < 0)
+        return;
+    if (!state.enabled || state.secret_len > 0 || meta.cluster_version < VERSION_0_4)
+        n->upkeep.secret_term = core_term(n->core);
+    else if (n->clock.secret(n->clock.ctx, secret, sizeof(secret)) == 0)
+        proposals_submit_own(n, &cmd, 1, &n->upkeep.secret_index);
 }
 
 /* A member that is back to an older program says so when it is connected; what it published is told again with that
@@ -154,6 +184,7 @@ static void make_room(struct node *n, uint64_t now)
 void upkeep_look(struct node *n)
 {
     n->upkeep.look_ms = 0;
+    n->upkeep.secret_term = 0;
 }
 
 void upkeep_pump(struct node *n)
@@ -170,6 +201,8 @@ void upkeep_pump(struct node *n)
     }
     if (!n->failed)
         make_room(n, now);
+    if (!n->failed)
+        settle_secret(n);
     if (now < n->upkeep.look_ms || n->failed)
         return;
     n->upkeep.look_ms = now + LOOK_MS;

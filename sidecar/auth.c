@@ -11,6 +11,7 @@
 
 struct auth {
     struct tokens *tokens;
+    bool owns_tokens;
     struct passwords *passwords;
     unsigned bcrypt_cost;
     bool client_cert_auth;
@@ -44,13 +45,16 @@ int auth_new(struct app *app, const struct auth_options *options, struct auth **
         snprintf(ret_text, text_size, "out of memory");
         rc = -ENOMEM;
     }
-    if (rc == 0)
+    if (rc == 0 && options->first != NULL)
+        a->tokens = options->first->tokens;
+    else if (rc == 0)
         rc = tokens_new(options, &a->tokens, ret_text, text_size);
     if (rc < 0) {
         auth_free(a);
         return rc;
     }
     a->bcrypt_cost = options->bcrypt_cost != 0 ? options->bcrypt_cost : PASSWORD_COST_DEFAULT;
+    a->owns_tokens = options->first == NULL;
     a->client_cert_auth = options->client_cert_auth;
     *ret_auth = a;
     return 0;
@@ -65,7 +69,8 @@ void auth_free(struct auth *a)
 {
     if (a == NULL)
         return;
-    tokens_free(a->tokens);
+    if (a->owns_tokens)
+        tokens_free(a->tokens);
     passwords_free(a->passwords);
     explicit_bzero(a, sizeof *a);
     free(a);

@@ -21,6 +21,7 @@ struct auth_options {
     uint64_t token_ttl_ms; /* --auth-token-ttl; 0: the default */
     unsigned bcrypt_cost;  /* 0: the default */
     bool client_cert_auth; /* a certificate's common name is a user */
+    struct auth *first;    /* of the process's first loop, whose tokens this one shares; NULL: this is the first */
 };
 
 /* -EINVAL with a text for the operator, -ENOMEM. */
@@ -34,9 +35,10 @@ struct auth_id {
     uint8_t name[AUTH_NAME_MAX_BYTES];
 };
 
+/* A caller without a name and with revision 0 is the cluster itself. No client becomes that, whatever its token claims. */
 static inline struct auth_caller auth_id_caller(const struct auth_id *id)
 {
-    return (struct auth_caller){slice_make(id->name, id->len), id->revision};
+    return (struct auth_caller){slice_make(id->name, id->len), id->len == 0 && id->revision == 0 ? 1 : id->revision};
 }
 
 /* By token, else by certificate. STATUS_OK also for nobody: it depends on what he wants. AUTH_INVALID_TOKEN, TIMEOUT. */
@@ -55,10 +57,12 @@ bool auth_refuses_nobody(struct grpc_call *call);
 
 /* ---- tokens (auth_token.c) ---- */
 
+/* All loops of a process share one, so that a use of a token on any connection keeps it alive. */
 struct tokens;
 int tokens_new(const struct auth_options *options, struct tokens **ret_tokens, char *ret_text, size_t text_size);
 void tokens_free(struct tokens *t);
-/* A token for a user who has shown his password. -ENOMEM; -EPERM: this member can only verify. */
+/* A token for a user who has shown his password. -ENOMEM; -EPERM: this member can only verify; -EAGAIN: the
+ * leader has not proposed a secret yet. */
 int token_make(struct tokens *t, uint64_t cluster_id, const struct auth_state *state, const struct auth_user *user,
                struct bytes *out);
 /* False: not one of ours, or it has run out, or what the user was then is void. */

@@ -12,8 +12,6 @@
 #include <stdlib.h>
 #include <sys/random.h>
 
-#define SECRET_BYTES 32
-
 /* ---- decoding: which field of a request is which part of the command ---- */
 
 struct field {
@@ -98,7 +96,7 @@ SIMPLE(revoke_permission_message, COMMAND_ROLE_REVOKE, {1, PART_ROLE}, {2, PART_
 /* With the secret that tokens are signed with from then on. */
 static void enable_message(struct grpc_call *call, struct slice message)
 {
-    uint8_t secret[SECRET_BYTES];
+    uint8_t secret[AUTH_SECRET_BYTES];
     struct auth_op op = {.secret = slice_make(secret, sizeof secret)};
 
     if (ask_refused(call))

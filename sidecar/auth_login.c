@@ -10,17 +10,54 @@
 #include <openssl/crypto.h>
 #include <stdlib.h>
 
+#define SECRET_LOOK_MS 20
+
 struct login {
     struct ask ask;
     struct password_job *job;
     struct bytes request;
     struct slice name, password; /* in it */
     uint64_t stamp;              /* of the user whose hash was compared */
+    uv_timer_t *secret_timer;    /* NULL unless the login has waited for the cluster's secret */
+    uint64_t secret_deadline_ms;
 };
 
 /* etcd has no code of its own for these. */
 static const char no_password[] = "auth: authentication failed, password was given for no password user";
 static const char verify_only[] = "auth: token signing attempted with verify-only key";
+
+static void go_on(struct login *l, bool compared);
+
+static void on_secret_timer(uv_timer_t *timer)
+{
+    go_on(timer->data, true);
+}
+
+static void free_timer(uv_handle_t *timer)
+{
+    free(timer);
+}
+
+/* After a restore or an upgrade the secret comes one entry later. That entry takes no revision, so the node sends no notice. */
+static void wait_for_secret(struct login *l)
+{
+    struct app *app = l->ask.app;
+
+    if (l->secret_timer == NULL) {
+        l->secret_timer = malloc(sizeof *l->secret_timer);
+        if (l->secret_timer == NULL) {
+            ask_no_memory(l->ask.call);
+            return;
+        }
+        uv_timer_init(app->loop, l->secret_timer);
+        l->secret_timer->data = l;
+        l->secret_deadline_ms = node_line_deadline_ms(app->line);
+    }
+    if (client_now_ms() >= l->secret_deadline_ms)
+        grpc_finish_status(l->ask.call, STATUS_TIMEOUT);
+    else
+        uv_timer_start(l->secret_timer, on_secret_timer, SECRET_LOOK_MS, 0);
+}
 
 static void answer(struct login *l, struct store_read *r, const struct auth_state *state, const struct auth_user *user)
 {
@@ -33,7 +70,9 @@ static void answer(struct login *l, struct store_read *r, const struct auth_stat
     rc = token_make(auth_tokens(app->auth), node_line_header(app->line, 0).cluster_id, state, user, &token);
     bytes_u8(&body, 2 << 3 | WIRE_BYTES);
     bytes_varint_slice(&body, bytes_slice(&token));
-    if (rc == -EPERM)
+    if (rc == -EAGAIN)
+        wait_for_secret(l);
+    else if (rc == -EPERM)
         grpc_finish(l->ask.call, GRPC_UNKNOWN, verify_only);
     else if (rc == -EIO)
         grpc_finish(l->ask.call, GRPC_INTERNAL, "quorumfs: the token could not be signed");
@@ -161,6 +200,8 @@ static void login_end(struct grpc_call *call)
     if (l == NULL)
         return;
     passwords_cancel(l->job);
+    if (l->secret_timer != NULL)
+        uv_close((uv_handle_t *)l->secret_timer, free_timer);
     OPENSSL_cleanse(l->request.data, l->request.len);
     bytes_fini(&l->request);
     ask_end(call);

@@ -1,15 +1,11 @@
 /* auth_token.c - simple tokens: what a client shows instead of a password.
  *
- * A token says who its user is and when it was made, signed with the cluster's secret, which came into being with
- * AuthEnable and
- * stands in the store. So every member can check a token of every other one, before and after a restart, and none has to be
- * remembered. It is void when the user gets a new password or goes (his stamp is another one then), and when
- * authentication is
- * disabled (so is the secret).
+ * A token names its user and the time when it was made, and is signed with the cluster's secret, which is in the store. So every
+ * member can check a token of every other member, before and after a restart. A token becomes invalid when its user gets a new
+ * password or is deleted (the user's stamp changes), and when the secret is replaced or authentication is disabled.
  *
- * It lives for the TTL after it was made, and for the TTL after its last use on this member: for that each loop remembers the
- * tokens it has seen, in a table that forgets the oldest. A forgotten one has to be fetched anew, which clients do
- * by themselves. */
+ * A token lives for the TTL after it was made, and for the TTL after its last use on this member. For that purpose all loops
+ * record uses in one table, which forgets the oldest. Clients fetch a new token by themselves when theirs was forgotten. */
 #include "sidecar/auth.h"
 
 #include <errno.h>
@@ -35,6 +31,7 @@ struct use {
 struct tokens {
     struct jwt *jwt; /* in place of simple ones */
     uint64_t ttl_ms;
+    uv_mutex_t lock; /* protects uses; the rest does not change */
     struct use uses[USES_SETS][USES_WAYS];
 };
 
@@ -105,6 +102,8 @@ int token_make(struct tokens *t, uint64_t cluster_id, const struct auth_state *s
 
     if (t->jwt != NULL)
         return jwt_make(t->jwt, user->name, state->revision, out);
+    if (state->secret_len == 0)
+        return -EAGAIN;
     bytes_init(&content);
     bytes_u8(&content, TOKEN_FORMAT);
     bytes_u64(&content, user->stamp);
@@ -129,18 +128,21 @@ int token_make(struct tokens *t, uint64_t cluster_id, const struct auth_state *s
 static bool note_use(struct tokens *t, uint64_t mark, uint64_t made_s)
 {
     struct use *set = t->uses[mark % USES_SETS], *mine = &set[0];
-    uint64_t now_ms = client_now_ms();
-    bool known = false;
+    bool known = false, alive;
+    uint64_t now_ms;
 
+    uv_mutex_lock(&t->lock);
+    now_ms = client_now_ms(); /* under the lock, so that no use in the table is later */
     for (size_t i = 0; i < USES_WAYS && !known; i++) {
         known = set[i].mark == mark && set[i].last_ms != 0;
         if (known || set[i].last_ms < mine->last_ms)
             mine = &set[i];
     }
-    if (!(known && now_ms - mine->last_ms < t->ttl_ms) && made_s + (t->ttl_ms + 999) / 1000 <= now_s())
-        return false;
-    *mine = (struct use){mark, now_ms};
-    return true;
+    alive = (known && now_ms - mine->last_ms < t->ttl_ms) || made_s + (t->ttl_ms + 999) / 1000 > now_s();
+    if (alive)
+        *mine = (struct use){mark, now_ms};
+    uv_mutex_unlock(&t->lock);
+    return alive;
 }
 
 static bool check_content(struct tokens *t, struct store_read *r, struct slice content, uint64_t mark,
@@ -202,7 +204,8 @@ int tokens_new(const struct auth_options *options, struct tokens **ret_tokens, c
         return -EINVAL;
     }
     t = calloc(1, sizeof *t);
-    if (t == NULL) {
+    if (t == NULL || uv_mutex_init(&t->lock) < 0) {
+        free(t);
         snprintf(ret_text, text_size, "out of memory");
         return -ENOMEM;
     }
@@ -210,7 +213,7 @@ int tokens_new(const struct auth_options *options, struct tokens **ret_tokens, c
     if (kind[0] == 'j')
         rc = jwt_new(kind + 4, &t->jwt, ret_text, text_size);
     if (rc < 0)
-        free(t);
+        tokens_free(t);
     else
         *ret_tokens = t;
     return rc;
@@ -221,5 +224,6 @@ void tokens_free(struct tokens *t)
     if (t == NULL)
         return;
     jwt_free(t->jwt);
+    uv_mutex_destroy(&t->lock);
     free(t);
 }

@@ -455,7 +455,8 @@ static int open_auth(struct app *app, const struct options *o)
     const struct auth_options options = {.token = o->auth_token,
                                          .token_ttl_ms = o->auth_token_ttl_s * 1000,
                                          .bcrypt_cost = (unsigned)o->bcrypt_cost,
-                                         .client_cert_auth = o->client_cert_auth};
+                                         .client_cert_auth = o->client_cert_auth,
+                                         .first = app->loops->loops[0].app.auth};
     char text[512];
     int rc = auth_new(app, &options, &app->auth, text, sizeof text);
 

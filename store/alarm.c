@@ -304,7 +304,7 @@ static bool goes_on_when_corrupt(uint16_t kind)
     case COMMAND_FILE_LOCK_CANCEL:
         return true;
     }
-    return kind >= COMMAND_AUTH_ENABLE && kind <= COMMAND_ROLE_REVOKE;
+    return kind >= COMMAND_AUTH_ENABLE && kind <= COMMAND_AUTH_SECRET;
 }
 
 int apply_gate(struct apply *a, uint16_t *ret_status)

@@ -335,10 +335,12 @@ static int run_alloc_inodes(struct apply *a, struct result *result)
 static int run_cluster_version(struct apply *a)
 {
     struct state *state = &a->snap->state;
+    const bool had_0_4 = snap_cluster_reached(a->snap, VERSION_0_4);
 
     if (a->cmd->cluster_version.version > state->cluster_version)
         state->cluster_version = a->cmd->cluster_version.version;
-    return 0;
+    /* An earlier version may have derived the secret from data that others know. */
+    return !had_0_4 && snap_cluster_reached(a->snap, VERSION_0_4) ? auth_drop_secret(a->b) : 0;
 }
 
 /* What was written under locks counts only while they are held. */
@@ -440,6 +442,7 @@ static int run(struct apply *a, struct result *result)
     case COMMAND_ROLE_DELETE:
     case COMMAND_ROLE_GRANT:
     case COMMAND_ROLE_REVOKE:
+    case COMMAND_AUTH_SECRET:
         return apply_auth(a, result);
     }
     return -EPROTONOSUPPORT; /* a later version's: this node must not go on without it */

@@ -85,6 +85,30 @@ static int disable(struct change_auth *c)
     return settle(c, 0);
 }
 
+/* The revision of users and roles stays, because JSON web tokens carry it and do not depend on the secret. */
+static int replace_secret(struct change_auth *c)
+{
+    if (!c->state.enabled) {
+        c->status = STATUS_AUTH_NOT_ENABLED;
+        return 0;
+    }
+    c->state.secret_len = c->op->secret.len;
+    if (c->op->secret.len > 0)
+        memcpy(c->state.secret, c->op->secret.data, c->op->secret.len);
+    return auth_row_put_state(c->a->b, &c->state);
+}
+
+int auth_drop_secret(struct store_batch *b)
+{
+    struct auth_state state;
+    int rc = auth_row_get_state(&b->snap, &state);
+
+    if (rc < 0 || state.secret_len == 0)
+        return rc;
+    state.secret_len = 0;
+    return auth_row_put_state(b, &state);
+}
+
 /* ---- users ---- */
 
 static int add_user(struct change_auth *c)
@@ -100,6 +124,8 @@ static int add_user(struct change_auth *c)
                               .hash = c->op->no_password ? slice_make(NULL, 0) : c->op->hash,
                               .no_password = c->op->no_password,
                               .stamp = c->state.revision + 1};
+    if (snap_cluster_reached(c->a->snap, VERSION_0_4))
+        user.added = user.stamp;
     return settle(c, auth_row_put_user(c->a->b, &user));
 }
 
@@ -239,9 +265,9 @@ static int delete_role(struct change_auth *c)
 
 /* ---- permissions ---- */
 
-static bool is_range(const struct auth_permission *p)
+bool auth_permission_is_valid(const struct auth_permission *p)
 {
-    if (p->key.len == 0)
+    if (p->key.len == 0 || p->access < AUTH_READ || p->access > AUTH_READWRITE)
         return false;
     return p->range_end.len == 0 || (p->range_end.len == 1 && p->range_end.data[0] == 0) ||
            slice_cmp(p->key, p->range_end) < 0;
@@ -254,7 +280,7 @@ static int grant_permission(struct change_auth *c)
     size_t at = 0;
     int rc;
 
-    if (!is_range(p) || p->access < AUTH_READ || p->access > AUTH_READWRITE) {
+    if (!auth_permission_is_valid(p)) {
         c->status = STATUS_AUTH_INVALID_CHANGE;
         return 0;
     }
@@ -301,6 +327,8 @@ static int run(struct change_auth *c)
         return enable(c);
     case COMMAND_AUTH_DISABLE:
         return disable(c);
+    case COMMAND_AUTH_SECRET:
+        return replace_secret(c);
     case COMMAND_USER_ADD:
         return add_user(c);
     case COMMAND_USER_DELETE:

@@ -22,13 +22,14 @@ struct auth_state {
     bool enabled;
     uint64_t revision;   /* 1 at first, one more for each change */
     uint8_t secret[AUTH_SECRET_MAX_BYTES]; /* that tokens are signed with, since authentication was enabled */
-    size_t secret_len;
+    size_t secret_len;   /* 0 while enabled: the leader is about to propose a secret */
 };
 
 struct auth_user {
     struct slice name, hash; /* of the password; empty: nobody knows one */
     bool no_password;
     uint64_t stamp;      /* the revision at which the user was added or got the password: older tokens are void */
+    uint64_t added;      /* the revision at which the user was added; 0: before the cluster reached version 0.4 */
     struct slice *roles; /* ascending */
     size_t n_roles;
 };
@@ -38,6 +39,9 @@ struct auth_role {
     struct auth_permission *permissions; /* by key */
     size_t n_permissions;
 };
+
+/* Whether the permission has a known type and covers at least one key. */
+bool auth_permission_is_valid(const struct auth_permission *p);
 
 int store_auth_state(struct store_read *r, struct auth_state *ret_state);
 int store_auth_user(struct store_read *r, struct slice name, struct arena *arena, struct auth_user *ret_user);
@@ -63,6 +67,7 @@ struct auth_rights;
 int store_auth_rights(struct store_read *r, struct slice user, struct arena *arena, struct auth_rights **ret_rights);
 bool auth_rights_are_root(const struct auth_rights *rights);
 uint64_t auth_rights_stamp(const struct auth_rights *rights); /* the user's */
+uint64_t auth_rights_added(const struct auth_rights *rights); /* tells the user from an earlier one of the same name */
 bool auth_rights_allow(const struct auth_rights *rights, int access, struct slice key, struct slice range_end);
 /* Whether any key from `key` to `range_end` may be read: what has such a key below it may be seen. */
 bool auth_rights_touch(const struct auth_rights *rights, int access, struct slice key, struct slice range_end);

@@ -12,5 +12,7 @@
 int apply_check_caller(struct apply *a, uint16_t *ret_status);
 /* auth.c: the commands that change users, roles and permissions. */
 int apply_auth(struct apply *a, struct result *result);
+/* Removes the secret that signs simple tokens. No such token is valid until the leader has proposed a new secret. */
+int auth_drop_secret(struct store_batch *b);
 
 #endif

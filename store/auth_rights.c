@@ -14,7 +14,7 @@ struct span {
 
 struct auth_rights {
     bool root;
-    uint64_t stamp;
+    uint64_t stamp, added;
     struct span *spans; /* by key */
     size_t n;
 };
@@ -69,6 +69,7 @@ int auth_rights_load(struct snap *p, struct slice name, struct arena *arena, str
     if (rc < 0)
         return rc;
     rights->stamp = user.stamp;
+    rights->added = user.added;
     rights->root = auth_row_has_role(&user, slice_from_str(AUTH_ROOT));
     *ret_rights = rights;
     if (rights->root)
@@ -104,6 +105,11 @@ bool auth_rights_are_root(const struct auth_rights *rights)
 uint64_t auth_rights_stamp(const struct auth_rights *rights)
 {
     return rights->stamp;
+}
+
+uint64_t auth_rights_added(const struct auth_rights *rights)
+{
+    return rights->added;
 }
 
 static bool grants(const struct span *s, int access)

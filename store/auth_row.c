@@ -164,6 +164,8 @@ int auth_row_get_user(struct snap *p, struct slice name, struct arena *arena, st
         return -ENOMEM;
     while (rc == 0 && user.n_roles < n)
         rc = arena_copy(arena, reader_varint_slice(&r), &user.roles[user.n_roles++]);
+    if (reader_left(&r) > 0)
+        user.added = reader_varint(&r);
     if (rc == 0 && reader_status(&r) < 0)
         rc = -EUCLEAN;
     if (rc == 0)
@@ -181,6 +183,8 @@ int auth_row_put_user(struct store_batch *b, const struct auth_user *user)
     bytes_varint(out, user->n_roles);
     for (size_t i = 0; i < user->n_roles; i++)
         bytes_varint_slice(out, user->roles[i]);
+    if (user->added != 0)
+        bytes_varint(out, user->added);
     return put_row(b, b->snap.store->users, user->name);
 }
 

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/bytes.h"
+#include "store/auth_check.h"
 #include "store/batch.h"
 #include "store/checkpoint_file.h"
 #include "store/compact.h"
@@ -206,6 +207,23 @@ static int bump(struct store *s, int64_t revisions)
     return store_batch_commit(b);
 }
 
+/* Whoever has the backup knows its secret. Before version 0.4 no leader could propose another one, so the secret of such a
+ * backup stays until the restored cluster reaches that version. */
+static int drop_secret(struct store *s)
+{
+    struct store_batch *b;
+    int rc = store_batch_begin(s, &b);
+
+    if (rc < 0)
+        return rc;
+    rc = snap_cluster_reached(&b->snap, VERSION_0_4) ? auth_drop_secret(b) : 0;
+    if (rc < 0) {
+        store_batch_abort(b);
+        return rc;
+    }
+    return store_batch_commit(b);
+}
+
 static void forget_restore(const char *dir)
 {
     static const char *const names[] = {"CURRENT", "RUN"};
@@ -237,6 +255,8 @@ int checkpoint_restore(const char *dir, const char *path, uint64_t cluster_id, s
         rc = store_open(dir, &options, &s);
     if (rc == 0 && bump_revisions > 0)
         rc = bump(s, bump_revisions);
+    if (rc == 0)
+        rc = drop_secret(s);
     if (rc == 0)
         rc = checkpoint_write(s, ret_info);
     store_close(s);

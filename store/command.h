@@ -46,6 +46,7 @@
 #define LOCK_MAX (256 * 1024)             /* of the cluster */
 #define AUTH_NAME_MAX_BYTES 500           /* of a user or role */
 #define AUTH_PASSWORD_MAX_BYTES 72        /* as bcrypt has it */
+#define AUTH_SECRET_BYTES 32              /* of a new secret for simple tokens */
 #define AUTH_HASH_MAX_BYTES 128           /* of a hashed password */
 #define AUTH_ROW_MAX_BYTES (1024 * 1024)  /* all permissions of one role, all roles of one user */
 #define VIA_MAX_BYTES 120                 /* through whom a change came, as proto/via.h writes it */
@@ -98,6 +99,7 @@ enum command_kind {
     COMMAND_ROLE_DELETE = 72,
     COMMAND_ROLE_GRANT = 73,  /* a permission */
     COMMAND_ROLE_REVOKE = 74,
+    COMMAND_AUTH_SECRET = 75, /* a new secret for simple tokens */
 };
 
 struct rev {
@@ -300,6 +302,7 @@ struct auth_permission {
 
 /* One structure for all kinds; a kind reads what its line says.
  *   AUTH_ENABLE      secret                  with which members sign tokens
+ *   AUTH_SECRET      secret                  replaces the secret; NOT_ENABLED without authentication
  *   USER_ADD         user hash no_password   the hash is bcrypt's; passwords are in no command
  *   USER_DELETE      user
  *   USER_PASSWORD    user hash

@@ -14,8 +14,6 @@
 #include "store/auth.h"
 #include "tools/ctl.h"
 
-#define SECRET_BYTES 32
-
 /* ---- passwords ---- */
 
 /* A line of standard input, without an echo if that is a terminal. */
@@ -248,7 +246,7 @@ static int get(struct ctl *c, const char *name, bool is_role)
 /* As etcdctl does: root gets the role root on the way. */
 static int enable(struct ctl *c)
 {
-    uint8_t secret[SECRET_BYTES];
+    uint8_t secret[AUTH_SECRET_BYTES];
     const struct slice root = slice_from_str(AUTH_ROOT);
     const struct auth_op op = {.user = root, .role = root, .secret = slice_make(secret, sizeof secret)};
     struct auth_user user;
@@ -267,6 +265,16 @@ static int enable(struct ctl *c)
     if (rc == 0 && change(c, COMMAND_USER_GRANT_ROLE, &op) < 0)
         return -1;
     return change(c, COMMAND_AUTH_ENABLE, &op) < 0 ? -1 : done(c, "Authentication Enabled\n", NULL, NULL);
+}
+
+static int replace_secret(struct ctl *c)
+{
+    uint8_t secret[AUTH_SECRET_BYTES];
+    const struct auth_op op = {.secret = slice_make(secret, sizeof secret)};
+
+    if (getrandom(secret, sizeof secret, 0) != sizeof secret)
+        return ctl_fail("cannot get random numbers");
+    return change(c, COMMAND_AUTH_SECRET, &op) < 0 ? -1 : done(c, "Token Secret Replaced\n", NULL, NULL);
 }
 
 static int show_status(struct ctl *c)
@@ -297,6 +305,8 @@ int ctl_auth(struct ctl *c)
         return enable(c);
     if (strcmp(what, "disable") == 0)
         return change(c, COMMAND_AUTH_DISABLE, &(struct auth_op){0}) < 0 ? -1 : done(c, "Authentication Disabled\n", NULL, NULL);
+    if (strcmp(what, "replace-secret") == 0)
+        return replace_secret(c);
     return show_status(c);
 }
 

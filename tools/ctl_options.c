@@ -122,6 +122,7 @@ static const struct {
     {"move-leader", NULL, CTL_MOVE_LEADER, 0, 0, 1, 1},
     {"auth", "enable", CTL_AUTH, 0, 0, 1, 1},
     {"auth", "disable", CTL_AUTH, 0, 0, 1, 1},
+    {"auth", "replace-secret", CTL_AUTH, 0, 0, 1, 1},
     {"auth", "status", CTL_AUTH, 0, 0, 1, 1},
     {"user", "list", CTL_USER, BIT(OPT_NO_PASSWORD), 0, 1, 1},
     {"user", "add", CTL_USER, BIT(OPT_NO_PASSWORD), 0, 2, 2},

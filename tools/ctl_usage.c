@@ -93,6 +93,8 @@ static const struct {
      "from now on, clients of etcd's API need a user; 'user add root' comes first"},
     {"auth", "auth disable",
      "everybody may read and write everything again"},
+    {"auth", "auth replace-secret",
+     "replace the secret that signs simple tokens; all clients log in again"},
     {"auth", "auth status",
      "whether it is enabled"},
     {"user", "user list",

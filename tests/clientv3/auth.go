@@ -141,7 +141,8 @@ func bad(t *testing.T, n *cluster.Node, token string) {
 			tokenOf(t, n, x.name, x.password)
 		}
 	}
-	for _, password := range []string{strings.Repeat("p", 73), "a\x00b", ""} {
+	tokenOf(t, n, "p72", strings.Repeat("p", 72)+" and what bcrypt does not look at")
+	for _, password := range []string{strings.Repeat("p", 71) + "qp", "a\x00b", ""} {
 		_, err := auth.Authenticate(within(t), &pb.AuthenticateRequest{Name: "p72", Password: password})
 		code(t, "a wrong password", err, codes.InvalidArgument, "authentication failed")
 	}

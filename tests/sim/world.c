@@ -173,6 +173,13 @@ static uint64_t clock_random(void *ctx)
     return rng_next(&s->world->rng);
 }
 
+static int clock_secret(void *ctx, uint8_t *out, size_t len)
+{
+    for (size_t i = 0; i < len; i++)
+        out[i] = (uint8_t)(clock_random(ctx) >> 56);
+    return 0;
+}
+
 static void clock_set_timer(void *ctx, uint64_t at_ms)
 {
     struct sim_node *s = ctx;
@@ -448,7 +455,7 @@ void world_start_node(struct world *w, int i)
         .kept_store_fd = sim_pages_kept_fd(s->pages), .store_map_bytes = w->map_bytes != 0 ? w->map_bytes : (size_t)256 << 20, .log_segment_bytes = w->segment_bytes,
         .log_cache_bytes = 32 * 1024, .append_piece_bytes = w->append_piece_bytes, .lease_note_ms = 1500,
         .checkpoint_entries = w->checkpoint_entries, .catchup_entries = w->catchup_entries};
-    struct clock clock = {s, clock_now, clock_wall, clock_random, clock_set_timer};
+    struct clock clock = {s, clock_now, clock_wall, clock_random, clock_set_timer, clock_secret};
     struct network network = {s, network_send, network_set_peers, network_push_out, NULL, network_fetch, network_fetch_end, NULL,
                               network_protocol};
     struct workers workers = {s, workers_submit, workers_idle};

@@ -88,6 +88,13 @@ static inline uint64_t random_u64(void *ctx)
     return b->random = b->random * 6364136223846793005u + 1442695040888963407u;
 }
 
+static inline int random_secret(void *ctx, uint8_t *out, size_t len)
+{
+    for (size_t i = 0; i < len; i++)
+        out[i] = (uint8_t)(random_u64(ctx) >> 56);
+    return 0;
+}
+
 static inline void set_timer(void *ctx, uint64_t at_ms)
 {
     ((struct bench *)ctx)->timer = at_ms;
@@ -297,7 +304,7 @@ static inline int bench_open(struct bench *b, unsigned members)
                                  .store_map_bytes = (size_t)1 << 30,
                                  .compaction = b->compaction, .quota_bytes = b->quota_bytes,
                                  .log_segment_bytes = b->segment_bytes};
-    struct clock clock = {b, now_ms, wall_ns, random_u64, set_timer};
+    struct clock clock = {b, now_ms, wall_ns, random_u64, set_timer, random_secret};
     struct network network = {b, send_frame, set_peers, push_out, forget, fetch, fetch_end, unsent, protocol};
     struct workers workers = {b, submit, idle};
     struct node_callbacks callbacks = {b, on_revision, on_leader, on_fatal, on_removed, on_replaced, NULL, on_role, on_version};

@@ -146,6 +146,7 @@ static void the_kinds_have_their_numbers(void **state)
         KIND(FILE_TXN),
         KIND(AUTH_ENABLE), KIND(AUTH_DISABLE), KIND(USER_ADD), KIND(USER_DELETE), KIND(USER_PASSWORD),
         KIND(USER_GRANT_ROLE), KIND(USER_REVOKE_ROLE), KIND(ROLE_ADD), KIND(ROLE_DELETE), KIND(ROLE_GRANT), KIND(ROLE_REVOKE),
+        KIND(AUTH_SECRET),
     };
     struct page p = open_page("docs/formats/commands.md");
     char *cells[8];

@@ -169,7 +169,7 @@ static int bench_open(struct bench *b)
         .store_map_bytes = b->map_bytes != 0 ? b->map_bytes : (size_t)1 << 30, .log_segment_bytes = 64 << 10, .log_cache_bytes = 64 << 10,
         .checkpoint_bytes = 256 << 10, .catchup_entries = b->catchup,
         .reader_timeout_ms = b->reader_timeout, .defragment_bytes = b->defragment};
-    struct clock clock = {b, now_ms, wall_ns, random_u64, set_timer};
+    struct clock clock = {b, now_ms, wall_ns, random_u64, set_timer, random_secret};
     struct network network = {.ctx = b, .send = send_frame, .set_peers = set_peers, .push_out = push_out, .forget = forget};
     struct workers workers = {b, submit, idle};
     struct node_callbacks callbacks = {.ctx = b, .on_revision = on_revision, .on_fatal = on_fatal,

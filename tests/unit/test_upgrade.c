@@ -2,6 +2,8 @@
 #include "raft/member_rules.h"
 #include "tests/unit/node_bench.h"
 
+#include "store/auth.h"
+
 /* ---- the rules of a change ---- */
 
 static uint16_t verdict(const struct member_view *v, enum member_op op, uint64_t id)
@@ -237,6 +239,55 @@ static void beside_a_member_of_0_2_all_of_0_2_is_served(void **state)
     bench_free(b);
 }
 
+static struct auth_state auth_state(struct bench *b)
+{
+    struct auth_state auth;
+    struct store_read *r;
+
+    assert_int_equal(store_read_begin(b->node->store, &r), 0);
+    assert_int_equal(store_auth_state(r, &auth), 0);
+    store_read_end(r);
+    return auth;
+}
+
+static void the_secret_of_tokens_is_replaced_once_at_0_4(void **state)
+{
+    const struct slice root = slice_from_str(AUTH_ROOT), old = slice_from_str("a secret that anybody can compute");
+    const uint16_t kinds[] = {COMMAND_USER_ADD, COMMAND_USER_GRANT_ROLE, COMMAND_AUTH_ENABLE, COMMAND_AUTH_SECRET};
+    struct bench *b = bench_start(3);
+    struct auth_state before, after;
+    struct asked a;
+
+    elect(b);
+    node_peer_runs(b->node, 3, VERSION_0_3);
+    node_peer_connected(b->node, 3);
+    for (uint64_t id = 1; id <= 3; id++)
+        publish(b, id, APPLY_VERSION);
+    go_on(b, 3000);
+    for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++) {
+        propose_command(b, &a, &(struct command){.kind = kinds[i], .auth = {.user = root, .role = root, .secret = old}});
+        has_all(b, 2);
+        assert_int_equal(a.status, kinds[i] == COMMAND_AUTH_SECRET ? STATUS_NOT_CAPABLE : STATUS_OK);
+    }
+    go_on(b, 3000);
+    before = auth_state(b);
+    assert_true(slice_equal(slice_make(before.secret, before.secret_len), old));
+
+    node_peer_runs(b->node, 3, VERSION_0_4);
+    node_peer_connected(b->node, 3);
+    go_on(b, 3000);
+    after = auth_state(b);
+    assert_int_equal(cluster_version(b), VERSION_0_4);
+    assert_true(after.enabled && after.revision == before.revision && after.secret_len == AUTH_SECRET_BYTES);
+    assert_memory_not_equal(after.secret, before.secret, AUTH_SECRET_BYTES);
+
+    publish(b, 2, APPLY_VERSION); /* the leader looks again */
+    go_on(b, 3000);
+    before = auth_state(b);
+    assert_memory_equal(after.secret, before.secret, AUTH_SECRET_BYTES);
+    bench_free(b);
+}
+
 static void an_older_leader_is_asked_for_nothing_that_it_does_not_know(void **state)
 {
     struct bench *b = bench_start(3);
@@ -283,6 +334,7 @@ int main(void)
         cmocka_unit_test(a_member_that_went_back_is_published_as_older),
         cmocka_unit_test(a_connection_says_more_than_what_was_published),
         cmocka_unit_test(beside_a_member_of_0_2_all_of_0_2_is_served),
+        cmocka_unit_test(the_secret_of_tokens_is_replaced_once_at_0_4),
         cmocka_unit_test(an_older_leader_is_asked_for_nothing_that_it_does_not_know),
         cmocka_unit_test(frames_that_an_older_member_does_not_know_are_not_sent),
     };

@@ -175,7 +175,7 @@ func TestAWrongPasswordIsRefusedAtOnce(t *testing.T) {
 		"user=ann,password-file=" + dir + "/wrong":         "wrong password in " + dir + "/wrong",
 		"user=nobody,password-file=" + c.Dir + "/password": "unknown user",
 		"user=ann,password-file=" + dir + "/none":          "No such file",
-		"user=ann,password-file=" + dir + "/long":          "at most 72 bytes",
+		"user=ann,password-file=" + dir + "/long":          "wrong password",
 		"user=ann":                                              "password-file=FILE is missing",
 		"password-file=" + dir + "/wrong":                       "user=NAME is missing",
 		"user=,password-file=" + dir + "/wrong":                 "requires a user name",
