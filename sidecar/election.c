@@ -244,8 +244,6 @@ static const struct watch_sink observer_sink = {on_events, on_compacted};
 
 static int watch_next(struct observer *o, struct slice key, struct slice end, int64_t start)
 {
-    if (o->watches == NULL && (o->watches = watch_stream_new(o->ask.call, &observer_sink, o)) == NULL)
-        return -ENOMEM;
     watch_stream_clear(o->watches);
     o->on_prefix = end.len > 0;
     o->gone = false;
@@ -271,6 +269,8 @@ static void look(struct observer *o)
             grpc_finish_status(o->ask.call, STATUS_TIMEOUT);
         return;
     }
+    if (o->watches != NULL && watch_rights_end_if_denied(o->watches, r))
+        return;
     arena_init(&arena);
     bytes_init(&field);
     rc = queue_first(r, prefix, &arena, &kv, &found);
@@ -334,6 +334,8 @@ static void on_barrier(void *arg, uint16_t status, uint64_t epoch, int64_t revis
         status = auth_prefix(o->ask.call, bytes_slice(&o->prefix));
     if (status != STATUS_OK)
         queue_fail(o->ask.call, status);
+    else if (o->stream && (o->watches = watch_stream_below(o->ask.call, bytes_slice(&o->prefix), &observer_sink, o)) == NULL)
+        ask_no_memory(o->ask.call);
     else
         look(o);
 }

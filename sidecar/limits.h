@@ -95,6 +95,7 @@ _Static_assert(GRPC_MESSAGE_MAX_BYTES == REQUEST_MAX_BYTES + 512 * 1024, "as etc
 #define FEED_KEYS_PER_JOB 256
 #define FEED_EVENTS_PER_KEY 64
 #define FEED_LOOK_MAX 10000 /* watches that lag, to find the slowest */
+#define FEED_REVIEW_MS 500 /* between two looks at whether the rights of idle watches have changed */
 #define FEED_RETRY_MS 200
 #define CALL_SLOW_MS 300 /* etcd's --warning-unary-request-duration */
 #define WATCH_PROGRESS_INTERVAL_MS (10 * 60 * 1000) /* etcd's --watch-progress-notify-interval */

@@ -83,6 +83,8 @@ static void look(struct turn *t)
         wake(t);
         return;
     }
+    if (watch_rights_end_if_denied(t->watches, r))
+        return;
     arena_init(&arena);
     rc = find_in_front(t, r, &arena, &key, &status);
     watch_stream_clear(t->watches);
@@ -103,7 +105,7 @@ void turn_wait(struct turn *t, struct grpc_call *call, struct slice prefix, int6
 
     *t = (struct turn){.app = app, .call = call, .prefix = prefix, .revision = revision, .done = done};
     list_init(&t->link);
-    if (app->turns >= SERVER_TURNS_MAX || (t->watches = watch_stream_new(call, &turn_sink, t)) == NULL) {
+    if (app->turns >= SERVER_TURNS_MAX || (t->watches = watch_stream_below(call, prefix, &turn_sink, t)) == NULL) {
         done(t, STATUS_TOO_MANY_REQUESTS);
         return;
     }

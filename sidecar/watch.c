@@ -320,7 +320,7 @@ static void create_watch(struct watch_stream *s, struct create *c)
     }
     if (c->id == 0)
         c->id = unused_id(s);
-    w = add_watch(s, c, revision);
+    w = watch_rights_begin(s) == 0 ? add_watch(s, c, revision) : NULL;
     if (w == NULL) {
         grpc_finish(s->call, GRPC_RESOURCE_EXHAUSTED, "out of memory");
         return;
@@ -342,6 +342,18 @@ static void cancel_watch(struct watch_stream *s, int64_t id)
     send_control(s, &(struct watch_head){.header = header_at(s, r != NULL ? store_read_revision(r) : s->feed->revision),
                                          .watch_id = id,
                                          .canceled = true});
+}
+
+void watch_cancel_denied(struct watch *w)
+{
+    struct watch_stream *s = w->stream;
+    const struct watch_head h = {.header = header_at(s, s->feed->revision),
+                                 .watch_id = w->id,
+                                 .canceled = true,
+                                 .reason = "rpc error: code = PermissionDenied desc = etcdserver: permission denied"};
+
+    remove_watch(w);
+    send_control(s, &h);
 }
 
 void watch_cancel_compacted(struct watch *w, int64_t compacted)
@@ -422,6 +434,7 @@ void watch_stream_free(struct watch_stream *s)
     s->feed->counters.streams -= s->sink == NULL;
     list_remove(&s->link);
     list_remove(&s->progress_link);
+    watch_owner_fini(&s->owner);
     free(s);
 }
 
@@ -489,7 +502,9 @@ static void watch_drained(struct grpc_call *call)
 {
     struct watch_stream *s = grpc_state(call);
 
-    if (s != NULL && s->half_closed && s->n_watches == 0)
+    if (s != NULL && s->owner.denied)
+        grpc_finish_status(call, STATUS_PERMISSION_DENIED);
+    else if (s != NULL && s->half_closed && s->n_watches == 0)
         grpc_finish(call, GRPC_OK, NULL);
     else if (s != NULL)
         feed_stream_drained(s->feed, s);

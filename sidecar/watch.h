@@ -33,6 +33,7 @@
 
 #include "sidecar/app.h"
 #include "sidecar/watch_index.h"
+#include "sidecar/watch_rights.h"
 #include "sidecar/watch_slice.h"
 
 enum watch_state {
@@ -77,6 +78,7 @@ struct watch_stream {
     struct feed *feed;
     const struct watch_sink *sink; /* NULL: the call is one of Watch */
     void *sink_ctx;
+    struct watch_owner owner;
     struct list link; /* feed's streams */
     struct list progress_link;
     struct list behind;
@@ -125,6 +127,7 @@ struct feed {
     uv_timer_t progress_timer, leader_timer, retry_timer;
     unsigned handles;
     struct feed_counters counters;
+    struct watch_review review;
 };
 
 /* watch_feed.c */
@@ -166,6 +169,7 @@ void feed_jobs_turn(struct feed *f, unsigned *budget);
 bool feed_jobs_ready(const struct feed *f); /* there is something for feed_jobs_turn() to do now */
 
 /* watch.c */
+void watch_cancel_denied(struct watch *w); /* can end the stream, as every answer can */
 void watch_cancel_compacted(struct watch *w, int64_t compacted);
 void watch_send_progress(struct watch_stream *s, int64_t id, int64_t revision);
 struct watch *watch_find(const struct watch_stream *s, int64_t id);

@@ -435,7 +435,9 @@ static bool read_live(struct feed *f)
     r = node_line_read(f->app->line);
     if (r == NULL || store_read_revision(r) <= f->tail)
         return false;
-    rc = watch_slice_read(r, f->tail + 1, wanted_live, f, &f->live.slice);
+    rc = watch_rights_review(f, r);
+    if (rc == 0)
+        rc = watch_slice_read(r, f->tail + 1, wanted_live, f, &f->live.slice);
     if (rc < 0) {
         log_error(&f->app->log, "cannot read the log from revision %lld: %s", (long long)f->tail + 1, strerror(-rc));
         feed_job_failed(f);
@@ -550,6 +552,7 @@ int feed_new(struct app *app, uint64_t progress_interval_ms, struct feed **ret_f
     uv_timer_init(app->loop, &f->progress_timer);
     uv_timer_init(app->loop, &f->leader_timer);
     uv_timer_init(app->loop, &f->retry_timer);
+    watch_review_init(f);
     f->work.data = f->progress_timer.data = f->leader_timer.data = f->retry_timer.data = f;
     f->handles = 4;
     uv_timer_start(&f->progress_timer, feed_on_progress_timer, progress_interval_ms, progress_interval_ms);
@@ -569,6 +572,7 @@ void feed_close(struct feed *f)
     uv_close((uv_handle_t *)&f->progress_timer, on_handle_closed);
     uv_close((uv_handle_t *)&f->leader_timer, on_handle_closed);
     uv_close((uv_handle_t *)&f->retry_timer, on_handle_closed);
+    uv_close((uv_handle_t *)&f->review.timer, NULL);
 }
 
 void feed_free(struct feed *f)

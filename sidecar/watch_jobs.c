@@ -240,6 +240,8 @@ static void job_done(uv_work_t *work, int status)
 
     f->job_busy = false;
     node_line_release(f->app->line, j->lease);
+    if (j->rc == 0 && f->counters.watches > 0)
+        j->rc = watch_rights_review(f, node_line_read(f->app->line));
     if (j->rc < 0)
         log_error(&f->app->log, "cannot read the log for watches that lag behind: %s", strerror(-j->rc));
     if (j->n_items > 0)
