@@ -83,6 +83,13 @@ static uint64_t random_u64(void *ctx)
     return b->random = b->random * 6364136223846793005u + 1442695040888963407u;
 }
 
+static int random_secret(void *ctx, uint8_t *out, size_t len)
+{
+    for (size_t i = 0; i < len; i++)
+        out[i] = (uint8_t)(random_u64(ctx) >> 56);
+    return 0;
+}
+
 static void set_timer(void *ctx, uint64_t at_ms)
 {
     ((struct bench *)ctx)->timer = at_ms;

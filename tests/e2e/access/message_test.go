@@ -22,8 +22,12 @@ type text string
 func (m message) proto() []byte {
 	out := []byte{}
 	for _, f := range m {
-		number := func(v uint64) { out = protowire.AppendVarint(protowire.AppendTag(out, f.number, protowire.VarintType), v) }
-		bytes := func(v []byte) { out = protowire.AppendBytes(protowire.AppendTag(out, f.number, protowire.BytesType), v) }
+		number := func(v uint64) {
+			out = protowire.AppendVarint(protowire.AppendTag(out, f.number, protowire.VarintType), v)
+		}
+		bytes := func(v []byte) {
+			out = protowire.AppendBytes(protowire.AppendTag(out, f.number, protowire.BytesType), v)
+		}
 		switch v := f.value.(type) {
 		case int:
 			number(uint64(v))
