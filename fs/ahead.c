@@ -89,7 +89,7 @@ static void begin(struct waiting *c, uint64_t delay_ms)
     a->sent = a->asked = 0;
     a->lease = (int64_t)(number >> 1 | 1);
     a->kept_ms = client_now_ms() + delay_ms;
-    c->cmd = (struct command){.kind = COMMAND_LEASE_GRANT, .lease = {.id = a->lease, .ttl_s = LEASE_TTL_S}};
+    c->cmd = (struct command){.kind = COMMAND_LEASE_GRANT, .lease = {.id = a->lease, .ttl_s = LEASE_TTL_S, .owned = true}};
     c->then = go_on;
     renew(c);
     if (delay_ms == 0) {

@@ -182,7 +182,7 @@ static void start(struct mount *m)
     s->session = numbers[0] | 1;
     s->lease = (int64_t)((numbers[1] >> 1) | 1);
     g->cmd.kind = COMMAND_LEASE_GRANT;
-    g->cmd.lease = (struct lease_op){.id = s->lease, .ttl_s = m->opt.lock_ttl_s};
+    g->cmd.lease = (struct lease_op){.id = s->lease, .ttl_s = m->opt.lock_ttl_s, .owned = true};
     wait_propose(g);
 }
 

@@ -216,9 +216,9 @@ struct auth_caller rights_caller(const struct mount *m, uint16_t kind)
 {
     const struct auth_caller nobody = {0};
 
-    /* Numbers for inodes, the lock session and content that nobody can read before the user's commit are the mount's own. */
-    if (m->opt.user == NULL || kind == COMMAND_ALLOC_INODES || kind == COMMAND_LEASE_GRANT || kind == COMMAND_LEASE_REVOKE ||
-        kind == COMMAND_FILE_TXN)
+    /* The mount allocates inode numbers, stages content and ends its leases whatever the user may still do. It grants leases in
+     * the user's name, who becomes their owner. */
+    if (m->opt.user == NULL || kind == COMMAND_ALLOC_INODES || kind == COMMAND_LEASE_REVOKE || kind == COMMAND_FILE_TXN)
         return nobody;
     return (struct auth_caller){slice_from_str(m->opt.user), AUTH_REVISION_ANY};
 }

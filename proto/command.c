@@ -47,6 +47,17 @@ static uint32_t kind_version(uint16_t kind)
     return first ? 0 : VERSION_0_2;
 }
 
+static bool sets_protection(const struct txn *t)
+{
+    for (size_t i = 0; i < t->n_success + t->n_failure; i++) {
+        const struct op *op = i < t->n_success ? &t->success[i] : &t->failure[i - t->n_success];
+
+        if ((op->kind == OP_PUT && op->put.protection.len != 0) || (op->kind == OP_TXN && sets_protection(op->txn)))
+            return true;
+    }
+    return false;
+}
+
 uint32_t command_version(const struct command *cmd)
 {
     uint32_t version = kind_version(cmd->kind);
@@ -63,6 +74,8 @@ uint32_t command_version(const struct command *cmd)
         version = VERSION_0_3; /* others answer that it has too many operations */
     if (is_file_kind(cmd->kind) && cmd->file.acl.len != 0)
         version = VERSION_0_4; /* older members would give the file the default ACL of its directory */
+    if (cmd->kind == COMMAND_FILE_TXN && sets_protection(&cmd->txn))
+        version = VERSION_0_4; /* older members would skip the field */
     return cmd->min_version > version ? cmd->min_version : version;
 }
 

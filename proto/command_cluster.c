@@ -6,10 +6,13 @@
 
 /* ---- leases ---- */
 
+#define GRANT_OWNED_FIELD 1001 /* etcd's message does not have it */
+
 static void emit_grant(struct wire_out *o, const struct lease_op *op)
 {
     wire_int(o, 1, op->ttl_s);
     wire_int(o, 2, op->id);
+    wire_uint(o, GRANT_OWNED_FIELD, op->owned);
 }
 WIRE_MESSAGE(grant, const struct lease_op *)
 
@@ -101,11 +104,17 @@ static int decode_numbers(struct slice in, struct numbers *ret_numbers)
 
 int body_lease_grant_decode(struct slice in, struct lease_op *ret_op)
 {
+    struct reader r = reader_make(in);
+    struct wire_field f;
     struct numbers n;
+    bool owned = false;
     int rc = decode_numbers(in, &n);
 
+    while (rc == 0 && wire_next(&r, &f))
+        if (f.number == GRANT_OWNED_FIELD && f.type == WIRE_VARINT) /* older members skip it whatever its type */
+            owned = f.value != 0;
     if (rc == 0)
-        *ret_op = (struct lease_op){.ttl_s = (int64_t)n.v[1], .id = (int64_t)n.v[2]};
+        *ret_op = (struct lease_op){.ttl_s = (int64_t)n.v[1], .id = (int64_t)n.v[2], .owned = owned};
     return rc;
 }
 

@@ -14,6 +14,7 @@ static void emit_put(struct wire_out *o, const struct op_put *op)
     wire_uint(o, 5, op->ignore_value);
     wire_uint(o, 6, op->ignore_lease);
     wire_uint(o, PUT_MODE_FIELD, op->mode);
+    wire_bytes(o, PUT_PROTECTION_FIELD, op->protection);
 }
 WIRE_MESSAGE(put, const struct op_put *)
 

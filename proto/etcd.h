@@ -25,6 +25,7 @@ int etcd_range_decode(struct slice in, struct op_range *ret_op);
 int etcd_txn_decode(struct slice in, struct arena *arena, struct txn *ret_txn);
 /* The same with the modes of puts, a field that etcd's message does not have; each of its three lists may be full. */
 #define PUT_MODE_FIELD 1001
+#define PUT_PROTECTION_FIELD 1002
 int etcd_file_txn_decode(struct slice in, struct arena *arena, struct txn *ret_txn);
 int etcd_compact_decode(struct slice in, int64_t *ret_revision, bool *ret_physical);
 void etcd_put_encode(const struct op_put *op, struct bytes *out);

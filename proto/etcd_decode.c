@@ -206,9 +206,12 @@ static int decode_put(const struct txn_decode *d, struct slice in, struct op_put
     struct wire_field f;
     int rc = etcd_put_decode(in, op);
 
-    while (rc == 0 && d->modes && wire_next(&r, &f))
+    while (rc == 0 && d->modes && wire_next(&r, &f)) {
         if (f.number == PUT_MODE_FIELD)
             op->mode = (uint32_t)wire_get_int(&r, &f);
+        else if (f.number == PUT_PROTECTION_FIELD)
+            wire_get_bytes(&r, &f, &op->protection);
+    }
     return rc == 0 ? r.status : rc;
 }
 

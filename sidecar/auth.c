@@ -183,6 +183,11 @@ static int ask_lease(struct store_read *r, const struct auth_caller *caller, con
     return store_auth_lease(r, caller, q->access, q->lease, ret_status);
 }
 
+static int ask_lease_owner(struct store_read *r, const struct auth_caller *caller, const struct question *q, uint16_t *ret_status)
+{
+    return store_auth_lease_owner(r, caller, q->lease, ret_status);
+}
+
 static int ask_admin(struct store_read *r, const struct auth_caller *caller, const struct question *q, uint16_t *ret_status)
 {
     return store_auth_admin(r, caller, ret_status);
@@ -213,6 +218,11 @@ uint16_t auth_prefix(struct grpc_call *call, struct slice prefix)
 uint16_t auth_lease(struct grpc_call *call, int access, int64_t lease)
 {
     return ask(call, ask_lease, &(struct question){.access = access, .lease = lease});
+}
+
+uint16_t auth_lease_owner(struct grpc_call *call, int64_t lease)
+{
+    return ask(call, ask_lease_owner, &(struct question){.lease = lease});
 }
 
 uint16_t auth_anybody(struct grpc_call *call)

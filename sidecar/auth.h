@@ -47,6 +47,7 @@ uint16_t auth_identify(struct grpc_call *call, struct auth_id *ret_id);
 uint16_t auth_range(struct grpc_call *call, int access, struct slice key, struct slice range_end);
 uint16_t auth_prefix(struct grpc_call *call, struct slice prefix); /* reading what is below a prefix that ends in '/' */
 uint16_t auth_lease(struct grpc_call *call, int access, int64_t lease); /* with every key that hangs on it */
+uint16_t auth_lease_owner(struct grpc_call *call, int64_t lease);
 uint16_t auth_anybody(struct grpc_call *call); /* who is a user at all */
 /* The end of a turn of the loop. */
 void auth_turn(struct auth *a);

@@ -134,8 +134,9 @@ WIRE_MESSAGE(time, const struct time_left *)
 
 static void answer_time(struct time_call *t, uint16_t status)
 {
-    struct store_read *r = node_line_read(t->ask.app->line);
     struct time_left left = {t->id, t->remaining, t->granted};
+    struct store_read *r;
+    uint16_t may;
     struct bytes body;
     int rc = 0;
 
@@ -143,18 +144,11 @@ static void answer_time(struct time_call *t, uint16_t status)
         grpc_finish_status(t->ask.call, status);
         return;
     }
-    if (r == NULL) {
-        grpc_finish_status(t->ask.call, STATUS_TIMEOUT);
+    may = t->keys ? auth_lease(t->ask.call, AUTH_READ, t->id) : auth_lease_owner(t->ask.call, t->id);
+    r = node_line_read(t->ask.app->line);
+    if (may != STATUS_OK || r == NULL) {
+        grpc_finish_status(t->ask.call, may != STATUS_OK ? may : STATUS_TIMEOUT);
         return;
-    }
-    if (t->keys) {
-        uint16_t may = auth_lease(t->ask.call, AUTH_READ, t->id);
-
-        if (may != STATUS_OK) {
-            grpc_finish_status(t->ask.call, may);
-            return;
-        }
-        r = node_line_read(t->ask.app->line);
     }
     if (status == STATUS_LEASE_NOT_FOUND)
         left = (struct time_left){t->id, -1, 0};
@@ -221,80 +215,71 @@ static void time_message(struct grpc_call *call, struct slice message)
 
 /* ---- LeaseLeases ---- */
 
-static int add_lease(void *ctx, const struct lease_info *lease)
-{
-    struct bytes *out = ctx;
-    uint8_t one[11];
-    struct wire_out o = {one, 0};
-
-    wire_int(&o, 1, lease->id);
-    bytes_u8(out, 2 << 3 | WIRE_BYTES);
-    bytes_varint_slice(out, slice_make(one, o.n));
-    if (out->len > LEASE_KEYS_MAX_BYTES)
-        return -E2BIG;
-    return bytes_status(out);
-}
-
-struct lease_rights {
+struct lease_list {
     struct store_read *read;
     struct auth_caller caller;
+    bool is_admin;
     uint16_t status;
+    struct bytes body;
 };
 
-static int check_lease(void *ctx, const struct lease_info *lease)
+/* Leases that belong to others are left out. A user who lists the remaining ones must be allowed to read all their keys. */
+static int add_lease(void *ctx, const struct lease_info *lease)
 {
-    struct lease_rights *x = ctx;
-    int rc = store_auth_lease(x->read, &x->caller, AUTH_READ, lease->id, &x->status);
+    struct lease_list *l = ctx;
+    uint16_t owns = STATUS_OK;
+    uint8_t one[11];
+    struct wire_out o = {one, 0};
+    int rc = l->is_admin ? 0 : store_auth_lease_owner(l->read, &l->caller, lease->id, &owns);
 
-    return rc < 0 ? rc : x->status != STATUS_OK;
+    if (rc < 0 || owns != STATUS_OK)
+        return rc;
+    if (!l->is_admin)
+        rc = store_auth_lease(l->read, &l->caller, AUTH_READ, lease->id, &l->status);
+    if (rc < 0 || l->status != STATUS_OK)
+        return rc < 0 ? rc : 1;
+    wire_int(&o, 1, lease->id);
+    bytes_u8(&l->body, 2 << 3 | WIRE_BYTES);
+    bytes_varint_slice(&l->body, slice_make(one, o.n));
+    return l->body.len > LEASE_KEYS_MAX_BYTES ? -E2BIG : bytes_status(&l->body);
 }
 
-/* Who may see that there are leases may see the keys of all of them. */
-static uint16_t check_leases(struct grpc_call *call)
+static int list_leases(struct lease_list *l)
 {
-    struct auth_id id;
-    struct lease_rights x = {.status = auth_identify(call, &id), .read = node_line_read(app_of(call)->line)};
     uint16_t admin = STATUS_OK;
+    int rc = l->read != NULL ? store_auth_anybody(l->read, &l->caller, &l->status) : -EIO;
 
-    x.caller = auth_id_caller(&id);
-    if (x.status != STATUS_OK)
-        return x.status;
-    if (x.read == NULL || store_auth_anybody(x.read, &x.caller, &x.status) < 0)
-        return STATUS_TIMEOUT;
-    if (x.status != STATUS_OK || store_auth_admin(x.read, &x.caller, &admin) < 0 || admin == STATUS_OK)
-        return x.status;
-    return store_leases(x.read, 0, check_lease, &x) < 0 ? STATUS_TIMEOUT : x.status;
+    if (rc < 0 || l->status != STATUS_OK)
+        return rc;
+    rc = store_auth_admin(l->read, &l->caller, &admin);
+    l->is_admin = admin == STATUS_OK;
+    return rc == 0 ? store_leases(l->read, 0, add_lease, l) : rc;
 }
 
 static void leases_message(struct grpc_call *call, struct slice message)
 {
     struct app *app = app_of(call);
-    struct store_read *r;
-    struct bytes body;
-    uint16_t status;
-    int rc;
+    struct lease_list l = {0};
+    struct auth_id id;
+    int rc = 0;
 
     if (ask_refused(call))
         return;
-    status = check_leases(call);
-    if (status != STATUS_OK) {
-        grpc_finish_status(call, status);
-        return;
-    }
-    r = node_line_read(app->line);
-    if (r == NULL) {
-        grpc_finish_status(call, STATUS_TIMEOUT);
-        return;
-    }
-    bytes_init(&body);
-    rc = store_leases(r, 0, add_lease, &body);
+    l.status = auth_identify(call, &id);
+    l.caller = auth_id_caller(&id);
+    l.read = node_line_read(app->line);
+    bytes_init(&l.body);
+    if (l.status == STATUS_OK)
+        rc = list_leases(&l);
     if (rc == -E2BIG)
         grpc_finish(call, GRPC_RESOURCE_EXHAUSTED, "quorumfs: answer is too large");
-    else if (rc < 0)
+    else if (rc == -ENOMEM)
         ask_no_memory(call);
+    else if (rc < 0 || l.status != STATUS_OK)
+        grpc_finish_status(call, rc < 0 ? STATUS_TIMEOUT : l.status);
     else
-        answer_unary(app, call, store_read_revision(r), 0, bytes_slice(&body));
-    bytes_fini(&body);
+        answer_unary(app, call, store_read_revision(l.read), 0, bytes_slice(&l.body));
+    bytes_fini(&l.body);
 }
 
 const struct grpc_method lease_grant = {

@@ -206,7 +206,7 @@ static uint64_t ops_cost(const struct op *ops, size_t n)
 
     for (size_t i = 0; i < n; i++) {
         if (ops[i].kind == OP_PUT)
-            cost += COST_PUT_BYTES + ops[i].put.key.len + ops[i].put.value.len;
+            cost += COST_PUT_BYTES + ops[i].put.key.len + ops[i].put.value.len + ops[i].put.protection.len;
         else if (ops[i].kind == OP_TXN && ops[i].txn != NULL)
             add_txn_cost(ops[i].txn, &cost);
     }

@@ -12,6 +12,8 @@
 #include "store/link.h"
 #include "store/lock.h"
 #include "store/member.h"
+#include "store/old_xattrs.h"
+#include "store/protect.h"
 #include "store/stage.h"
 #include "store/usage.h"
 #include "store/xattr.h"
@@ -101,6 +103,8 @@ int apply_check_put(struct apply *a, const struct op_put *op, uint16_t *ret_stat
     int rc = 0;
 
     *ret_status = apply_check_put_shape(op);
+    if (*ret_status == STATUS_OK)
+        *ret_status = protect_check(a, op);
     if (*ret_status != STATUS_OK)
         return 0;
     if (op->ignore_value || op->ignore_lease) {
@@ -150,7 +154,7 @@ int apply_put(struct apply *a, const struct op_put *op, struct op_result *ret_re
     rc = 0;
     if ((op->mode & S_IFMT) == S_IFDIR) {
         *ret_result = result;
-        return apply_put_dir(a, op->key, op->mode);
+        return op->protection.len != 0 ? protect_put_dir(a, op) : apply_put_dir(a, op->key, op->mode);
     }
     if (exists && op->prev_kv)
         rc = keep_prev_kv(a, op->key, &prev, &result.put.prev_kv);
@@ -174,7 +178,7 @@ int apply_put(struct apply *a, const struct op_put *op, struct op_result *ret_re
     if (rc == 0 && exists)
         rc = part_from_links(a, &prev, &change.attrs);
     if (rc == 0)
-        rc = apply_key_put(a, op->key, exists ? &prev : NULL, &change);
+        rc = protect_put_key(a, op, exists ? &prev : NULL, &change);
     if (rc == 0)
         *ret_result = result;
     return rc;
@@ -336,11 +340,14 @@ static int run_cluster_version(struct apply *a)
 {
     struct state *state = &a->snap->state;
     const bool had_0_4 = snap_cluster_reached(a->snap, VERSION_0_4);
+    int rc;
 
     if (a->cmd->cluster_version.version > state->cluster_version)
         state->cluster_version = a->cmd->cluster_version.version;
-    /* An earlier version may have derived the secret from data that others know. */
-    return !had_0_4 && snap_cluster_reached(a->snap, VERSION_0_4) ? auth_drop_secret(a->b) : 0;
+    if (had_0_4 || !snap_cluster_reached(a->snap, VERSION_0_4))
+        return 0;
+    rc = auth_drop_secret(a->b); /* an earlier version may have derived the secret from data that others know */
+    return rc == 0 ? old_xattrs_begin(a->snap) : rc;
 }
 
 /* What was written under locks counts only while they are held. */
@@ -485,6 +492,8 @@ int store_apply(struct store_batch *b, uint64_t index, uint64_t term, uint32_t p
         rc = dir_time_settle(&a);
     if (rc == 0)
         rc = stage_remove_left(&b->snap);
+    if (rc == 0)
+        rc = old_xattrs_remove_compacted(&b->snap);
     if (rc == 0)
         rc = apply_alarm_end(&a); /* after all that makes room */
     if (rc == 0 && a.next.sub > 0) {

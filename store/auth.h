@@ -54,7 +54,9 @@ int store_auth_roles(struct store_read *r, store_auth_name_fn emit, void *ctx);
 int store_auth_range(struct store_read *r, const struct auth_caller *caller, int access, struct slice key,
                      struct slice range_end, uint16_t *ret_status);
 int store_auth_txn(struct store_read *r, const struct auth_caller *caller, const struct txn *txn, uint16_t *ret_status);
-/* All keys that hang on the lease. */
+/* Whether the caller may know of the lease: it has no owner, or the caller is its owner or has the role root. */
+int store_auth_lease_owner(struct store_read *r, const struct auth_caller *caller, int64_t lease, uint16_t *ret_status);
+/* The same, and the access to all keys that hang on the lease. */
 int store_auth_lease(struct store_read *r, const struct auth_caller *caller, int access, int64_t lease, uint16_t *ret_status);
 int store_auth_admin(struct store_read *r, const struct auth_caller *caller, uint16_t *ret_status);
 /* Any user at all. */

@@ -15,6 +15,7 @@
 
 #include "store/auth_rights.h"
 #include "store/lease.h"
+#include "store/stage.h"
 
 struct asking {
     struct snap *snap;
@@ -97,6 +98,26 @@ static int ask_lease_key(void *ctx, struct slice key)
     return rc < 0 ? rc : l->status != STATUS_OK;
 }
 
+/* A lease of locks or of staged content is for its owner and for root. One that was granted below cluster version 0.4 has no
+ * owner. It counts as the cluster's while it holds such things, except in the commands of the mount that uses it (by_mount). */
+static int ask_lease_owner(struct asking *q, int64_t id, bool by_mount, uint16_t *ret_status)
+{
+    struct lease_info lease;
+    bool foreign = false;
+    int rc;
+
+    if (q->free || id == 0 || *ret_status != STATUS_OK || !snap_cluster_reached(q->snap, VERSION_0_4))
+        return 0;
+    rc = lease_get(q->snap, id, &lease);
+    if (rc < 0)
+        return rc == -ENOENT ? 0 : rc;
+    if (lease.owned)
+        foreign = lease.owner.len == 0 || !slice_equal(lease.owner, q->caller->user);
+    else if (!by_mount)
+        rc = lease_holds_files(q->snap, id, &foreign);
+    return rc == 0 && foreign ? ask_admin(q, ret_status) : rc;
+}
+
 static int ask_lease(struct asking *q, int access, int64_t lease, uint16_t *ret_status)
 {
     struct lease_asking l = {q, access, STATUS_OK};
@@ -108,7 +129,9 @@ static int ask_lease(struct asking *q, int access, int64_t lease, uint16_t *ret_
     rc = ask_admin(q, &admin);
     if (rc < 0 || admin == STATUS_OK)
         return rc;
-    rc = lease_keys_each(q->snap, lease, ask_lease_key, &l);
+    rc = ask_lease_owner(q, lease, false, &l.status);
+    if (rc == 0 && l.status == STATUS_OK)
+        rc = lease_keys_each(q->snap, lease, ask_lease_key, &l);
     *ret_status = l.status;
     return rc;
 }
@@ -122,6 +145,8 @@ static int ask_put(struct asking *q, const struct op_put *op, uint16_t *ret_stat
 
     if (rc == 0)
         rc = ask_lease(q, AUTH_WRITE, op->lease, ret_status);
+    if (rc == 0 && (op->mode & PUT_STAGED) != 0)
+        rc = ask_lease_owner(q, stage_lease_of(op->value), false, ret_status);
     return rc == 0 && op->prev_kv ? ask(q, AUTH_READ, op->key, none, ret_status) : rc;
 }
 
@@ -300,7 +325,13 @@ int apply_check_caller(struct apply *a, uint16_t *ret_status)
     case COMMAND_FILE_LOCK:
     case COMMAND_FILE_UNLOCK:
     case COMMAND_FILE_LOCK_CANCEL:
-        return ask_lock(&q, ret_status);
+        rc = ask_lock(&q, ret_status);
+        return rc == 0 ? ask_lease_owner(&q, cmd->lock.lease, true, ret_status) : rc;
+    case COMMAND_FILE_WRITE:
+        rc = ask_file(&q, cmd->kind, &cmd->file, ret_status);
+        if (rc < 0 || (cmd->file.flags & PUT_STAGED) == 0)
+            return rc;
+        return ask_lease_owner(&q, stage_lease_of(cmd->file.value), true, ret_status);
     }
     if (cmd->kind >= COMMAND_FILE_WRITE && cmd->kind <= COMMAND_FILE_REMOVEXATTR)
         return ask_file(&q, cmd->kind, &cmd->file, ret_status);
@@ -309,7 +340,7 @@ int apply_check_caller(struct apply *a, uint16_t *ret_status)
 
 /* ---- reads ---- */
 
-enum question { QUESTION_RANGE, QUESTION_TXN, QUESTION_LEASE, QUESTION_ADMIN, QUESTION_ANYBODY };
+enum question { QUESTION_RANGE, QUESTION_TXN, QUESTION_LEASE, QUESTION_LEASE_OWNER, QUESTION_ADMIN, QUESTION_ANYBODY };
 
 struct details {
     int access;
@@ -339,6 +370,9 @@ static int answer(struct store_read *r, const struct auth_caller *caller, enum q
         case QUESTION_LEASE:
             rc = ask_lease(&q, d->access, d->lease, &status);
             break;
+        case QUESTION_LEASE_OWNER:
+            rc = ask_lease_owner(&q, d->lease, false, &status);
+            break;
         case QUESTION_ADMIN:
             rc = ask_admin(&q, &status);
             break;
@@ -367,6 +401,11 @@ int store_auth_txn(struct store_read *r, const struct auth_caller *caller, const
 int store_auth_lease(struct store_read *r, const struct auth_caller *caller, int access, int64_t lease, uint16_t *ret_status)
 {
     return answer(r, caller, QUESTION_LEASE, &(struct details){.access = access, .lease = lease}, ret_status);
+}
+
+int store_auth_lease_owner(struct store_read *r, const struct auth_caller *caller, int64_t lease, uint16_t *ret_status)
+{
+    return answer(r, caller, QUESTION_LEASE_OWNER, &(struct details){.lease = lease}, ret_status);
 }
 
 int store_auth_admin(struct store_read *r, const struct auth_caller *caller, uint16_t *ret_status)

@@ -114,6 +114,7 @@ struct op_put {
     int64_t lease;
     bool prev_kv, ignore_value, ignore_lease;
     uint32_t mode; /* of FILE_TXN alone: S_IFREG, S_IFLNK or S_IFDIR, and permissions (0777); 0: as any put leaves them */
+    struct slice protection; /* of FILE_TXN alone, with a mode: owner and more (base/protection.h); empty: they stay */
 };
 
 /* Two more things that the mode of a put can say. A set of files that is too large for one command sends its content ahead.
@@ -251,6 +252,7 @@ struct lease_op {
     int64_t id;    /* chosen by the proposer; never 0 in the log */
     int64_t ttl_s; /* GRANT: the proposer has raised it to the cluster's minimum */
     uint64_t term; /* EXPIRE: does nothing (NOT_LEADER) unless the entry is of that raft term */
+    bool owned;    /* GRANT: the lease is for locks or staged content, and belongs to the command's user */
 };
 
 struct lease_checkpoint {

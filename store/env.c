@@ -96,6 +96,7 @@ static int open_later_tables(struct store *s, MDB_txn *txn, unsigned flags)
         {"links", &s->links},
         {"users", &s->users},   {"roles", &s->roles},
         {"dir_times", &s->dir_times}, {"staged", &s->staged},
+        {"old_xattrs", &s->old_xattrs},
     };
     int rc = 0;
 

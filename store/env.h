@@ -87,7 +87,7 @@ struct store {
     MDB_dbi main, keys, gone, dirs, layers, log, sessions;
     /* 0: a reader of an environment that has none of them yet */
     MDB_dbi leases, lease_keys, xattrs, locks, usage, content, links, users, roles,
-        dir_times, staged;
+        dir_times, staged, old_xattrs;
     struct sums sums;
     /* writer only */
     bool failed;           /* a commit failed: what is on disk is unknown */

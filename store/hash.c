@@ -364,7 +364,7 @@ int store_hash(struct store_read *r, bool with_index, uint32_t *ret_hash, int64_
 {
     const struct store *s = r->snap.store;
     const MDB_dbi tables[] = {s->leases, s->lease_keys, s->xattrs, s->locks, s->sessions, s->links,
-                              s->users,  s->roles,      s->dir_times, s->staged};
+                              s->users,  s->roles,      s->dir_times, s->staged, s->old_xattrs};
     struct hash h;
     bool overtaken;
     int rc;

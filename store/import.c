@@ -9,6 +9,7 @@
 #include "store/compact.h"
 #include "store/dir_time.h"
 #include "store/link.h"
+#include "store/old_xattrs.h"
 #include "store/usage.h"
 #include "store/xattr.h"
 
@@ -311,6 +312,8 @@ int store_import_finish(struct store_import *m, int64_t revision, struct checkpo
 
     if (state->revision < revision)
         state->revision = revision;
+    if (rc == 0)
+        rc = old_xattrs_begin(&m->batch->snap); /* the imported history has no extended attributes */
     if (rc == 0)
         rc = store_batch_advance(m->batch, 1, 1);
     if (rc == 0)

@@ -17,7 +17,7 @@ int store_tables(struct store_read *r, store_table_fn emit, void *ctx)
         {"layers", s->layers}, {"log", s->log},       {"sessions", s->sessions}, {"leases", s->leases},
         {"lease_keys", s->lease_keys}, {"xattrs", s->xattrs}, {"locks", s->locks}, {"usage", s->usage},
         {"content", s->content}, {"links", s->links}, {"users", s->users}, {"roles", s->roles},
-        {"dir_times", s->dir_times}, {"staged", s->staged},
+        {"dir_times", s->dir_times}, {"staged", s->staged}, {"old_xattrs", s->old_xattrs},
     };
     int rc = 0;
 

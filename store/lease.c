@@ -1,7 +1,7 @@
 /* Leases: when one ends, its keys are deleted and its locks released, in one revision, and what it keeps staged goes.
  * Time is the leader's business: here a lease is a number, its TTL, and what the last checkpoint said to remain of it.
  *
- *   leases      id                        -> TTL, what remains
+ *   leases      id                        -> TTL, what remains, the owner if it has one
  *   lease_keys  id, create revision       -> the key
  *
  * A live key's create revision is its alone, and stays while it lives, so it stands for the key, which may be too long
@@ -12,6 +12,7 @@
 #include <stdlib.h>
 
 #include "store/lock.h"
+#include "store/lock_table.h"
 #include "store/stage.h"
 #include "store/usage.h"
 
@@ -35,6 +36,8 @@ static int decode_lease(const MDB_val *key, const MDB_val *val, struct lease_inf
     lease.id = (int64_t)get_be64(key->mv_data);
     lease.ttl_s = (int64_t)reader_varint(&r);
     lease.remaining_s = (int64_t)reader_varint(&r);
+    lease.owned = !reader_at_end(&r);
+    lease.owner = lease.owned ? reader_varint_slice(&r) : slice_make(NULL, 0);
     if (reader_status(&r) < 0 || format == 0)
         return -EUCLEAN;
     if (format > ROW_FORMAT)
@@ -54,6 +57,8 @@ static int save_lease(struct apply *a, const struct lease_info *lease)
     bytes_u8(out, ROW_FORMAT);
     bytes_varint(out, (uint64_t)lease->ttl_s);
     bytes_varint(out, (uint64_t)lease->remaining_s);
+    if (lease->owned)
+        bytes_varint_slice(out, lease->owner);
     if (bytes_status(out) < 0)
         return bytes_status(out);
     put_be64(key_bytes, (uint64_t)lease->id);
@@ -82,6 +87,21 @@ int lease_check(struct snap *p, int64_t id, uint16_t *ret_status)
 
     *ret_status = rc == -ENOENT ? STATUS_LEASE_NOT_FOUND : STATUS_OK;
     return rc == -ENOENT ? 0 : rc;
+}
+
+static int note_lock(void *ctx, uint64_t ino, uint64_t id)
+{
+    *(bool *)ctx = true;
+    return 1;
+}
+
+int lease_holds_files(struct snap *p, int64_t id, bool *ret_holds)
+{
+    int rc = stage_is_kept(p, id, ret_holds);
+
+    if (rc == 0 && !*ret_holds && p->state.lock_count != 0)
+        rc = lock_lease_inodes(p, id, note_lock, ret_holds);
+    return rc < 0 ? rc : 0;
 }
 
 /* ---- keys ---- */
@@ -246,6 +266,8 @@ static int grant(struct apply *a, struct result *result)
         result->status = STATUS_LEASE_EXISTS;
     if (rc != -ENOENT)
         return rc;
+    lease.owned = op->owned && snap_cluster_reached(a->snap, VERSION_0_4);
+    lease.owner = a->cmd->user;
     usage_rows(&a->snap->state.usage, USAGE_LEASE_BYTES);
     result->lease.id = lease.id;
     result->lease.ttl_s = lease.ttl_s;

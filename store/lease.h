@@ -12,6 +12,8 @@
 int lease_get(struct snap *p, int64_t id, struct lease_info *ret_lease);
 /* *ret_status: OK or LEASE_NOT_FOUND. */
 int lease_check(struct snap *p, int64_t id, uint16_t *ret_status);
+/* Whether the lease has file locks, waiting requests for them, or staged content. */
+int lease_holds_files(struct snap *p, int64_t id, bool *ret_holds);
 /* The keys that hang on it, in the order in which they came to be; emit returns 1 to stop. */
 int lease_keys_each(struct snap *p, int64_t id, store_lease_key_fn emit, void *ctx);
 /* A key's row changes: before or after is NULL where there is none. */

@@ -103,7 +103,7 @@ int store_read_meta(struct store_read *r, struct store_meta *ret_meta)
     const struct store *s = r->snap.store;
     const MDB_dbi tables[] = {s->main, s->keys,   s->gone,       s->dirs,   s->layers, s->log,
                               s->sessions, s->leases, s->lease_keys, s->xattrs, s->locks,  s->usage, s->users, s->roles,
-                              s->content,  s->links,  s->dir_times};
+                              s->content,  s->links,  s->dir_times, s->old_xattrs};
     const struct state *state = &r->snap.state;
     struct store_meta meta = {
         .cluster_id = s->cluster_id,

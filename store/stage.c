@@ -258,6 +258,21 @@ int stage_remove_left(struct snap *p)
 
 /* ---- reads ---- */
 
+int stage_is_kept(struct snap *p, int64_t lease, bool *ret_kept)
+{
+    struct staged_key key;
+    struct staged staged;
+    int rc = p->store->staged != 0 ? first_of(p, lease, &key, &staged) : -ENOENT;
+
+    *ret_kept = rc == 0;
+    return rc == -ENOENT ? 0 : rc;
+}
+
+int64_t stage_lease_of(struct slice reference)
+{
+    return reference.len > LEASE_BYTES ? (int64_t)get_be64(reference.data) : 0;
+}
+
 int stage_each(struct snap *p, stage_fn emit, void *ctx)
 {
     MDB_cursor *cursor;

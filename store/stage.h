@@ -24,6 +24,10 @@ int stage_end_lease(struct apply *a, int64_t lease);
 /* Removes a slice of that. */
 int stage_remove_left(struct snap *p);
 
+/* Whether a lease keeps any content. */
+int stage_is_kept(struct snap *p, int64_t lease, bool *ret_kept);
+/* The lease that the value of a PUT_STAGED names; 0: it is malformed. */
+int64_t stage_lease_of(struct slice reference);
 /* All that is kept: emit(ctx, lease, begin, length). Lease 0: nobody can take it any more. */
 typedef int (*stage_fn)(void *ctx, int64_t lease, struct rev begin, uint64_t len);
 int stage_each(struct snap *p, stage_fn emit, void *ctx);

@@ -153,6 +153,8 @@ int store_large_values(struct store_read *r, uint64_t above, size_t max_rows, st
 struct lease_info {
     int64_t id, ttl_s;
     int64_t remaining_s; /* of the last checkpoint; 0: none, the whole TTL */
+    bool owned;          /* only its owner and users with the role root may use it */
+    struct slice owner;  /* a user's name, in the map; empty: the cluster itself */
 };
 typedef int (*store_lease_fn)(void *ctx, const struct lease_info *lease); /* 1 stops */
 typedef int (*store_lease_key_fn)(void *ctx, struct slice key);           /* 1 stops */
@@ -327,6 +329,19 @@ int store_stat_key_at(struct store_read *r, const struct store_old *o, struct sl
 int store_list_at(struct store_read *r, const struct store_old *o, struct slice dir, store_child_fn emit, void *ctx);
 int store_list_bare_at(struct store_read *r, const struct store_old *o, struct slice dir, store_child_fn emit, void *ctx);
 
+/* The modes, owners and groups that directories have had since the last compaction. They are collected from the log in slices,
+ * as for a struct store_old, and at most OLD_DIRECTORIES_MAX changes are kept (-EFBIG). */
+struct store_old_modes;
+int store_old_modes_new(struct store_old_modes **ret_modes);
+void store_old_modes_free(struct store_old_modes *o); /* NULL is fine */
+/* Reads at most max_rows rows of the log. -EAGAIN: it has not reached the snapshot yet. */
+int store_old_modes_advance(struct store_old_modes *o, struct store_read *r, size_t max_rows);
+/* Reports the periods of a path, the oldest first: from revision `from` to revision `to` the directory had these attributes.
+ * They are empty while the path was an implicit directory, or none. The first period begins at 0, the last ends at INT64_MAX. */
+typedef int (*store_period_fn)(void *ctx, int64_t from, int64_t to, const struct attrs *attrs);
+int store_old_modes_each(struct store_read *r, const struct store_old_modes *o, struct slice path, store_period_fn emit,
+                         void *ctx);
+
 /* ---- one key's history ---- */
 
 /* Its rows, the newest first, deletes included, at most max of them, as far back as compaction has left them. emit returns 1 to
@@ -355,6 +370,16 @@ int store_xattr_list(struct store_read *r, struct slice path, store_xattr_fn emi
 int store_xattr_get_ino(struct store_read *r, uint64_t ino, struct slice name, struct arena *arena,
                         struct slice *ret_value);
 int store_xattr_list_ino(struct store_read *r, uint64_t ino, store_xattr_fn emit, void *ctx);
+
+/* The oldest revision of which the history has the extended attributes. Below cluster version 0.4 it is the newest revision. */
+int store_old_xattrs_since(struct store_read *r, int64_t *ret_revision);
+/* Collects the changes of extended attributes after a revision, in arena and for this snapshot. -ESTALE: the history does not
+ * reach back to that revision. */
+struct store_old_xattrs;
+int store_old_xattrs_load(struct store_read *r, int64_t revision, struct arena *arena, struct store_old_xattrs **ret_old);
+/* The attributes that a node had at that revision, as a list of base/protection.h. */
+int store_xattrs_at(struct store_read *r, const struct store_old_xattrs *o, uint64_t ino, struct arena *arena,
+                    struct slice *ret_list);
 
 /* ---- file locks ---- */
 

@@ -11,6 +11,8 @@
 
 #include "base/acl.h"
 #include "base/node_time.h"
+#include "base/protection.h"
+#include "store/old_xattrs.h"
 #include "store/usage.h"
 
 #define INO_BYTES 8
@@ -143,6 +145,42 @@ int xattr_get(struct snap *p, uint64_t ino, struct slice name, struct arena *are
     return 0;
 }
 
+struct gathering {
+    struct snap *snap;
+    uint64_t ino;
+    struct arena *arena;
+    struct bytes list;
+};
+
+static int gather(void *ctx, const struct head *h)
+{
+    struct gathering *g = ctx;
+    struct slice value;
+    int rc;
+
+    if (!protection_covers_xattr(h->name))
+        return 0;
+    rc = xattr_get(g->snap, g->ino, h->name, g->arena, &value);
+    if (rc == 0)
+        protection_add_xattr(&g->list, h->name, value);
+    return rc;
+}
+
+int xattr_get_all(struct snap *p, uint64_t ino, struct arena *arena, struct slice *ret_list)
+{
+    struct gathering g = {.snap = p, .ino = ino, .arena = arena};
+    int rc;
+
+    bytes_init(&g.list);
+    rc = walk(p, ino, gather, &g);
+    if (rc == 0)
+        rc = bytes_status(&g.list);
+    if (rc == 0)
+        rc = arena_copy(arena, bytes_slice(&g.list), ret_list);
+    bytes_fini(&g.list);
+    return rc;
+}
+
 /* ---- writing ---- */
 
 int xattr_put(struct apply *a, uint64_t ino, struct slice name, struct slice value)
@@ -234,7 +272,9 @@ int xattr_forget(struct apply *a, uint64_t ino)
 
         if (rc < 0 || !f.found)
             return rc;
-        rc = remove_value(a, ino, slice_make(f.name, f.name_len), f.value_len);
+        rc = old_xattrs_note(a, ino, slice_make(f.name, f.name_len));
+        if (rc == 0)
+            rc = remove_value(a, ino, slice_make(f.name, f.name_len), f.value_len);
         if (rc < 0)
             return rc;
     }
@@ -407,6 +447,8 @@ int apply_xattr(struct apply *a, struct result *result)
         return rc;
     has_mode = set && is_named(a, ACL_ACCESS);
     rc = has_mode ? touch_with_mode(a, &t, as_dir, result) : apply_touch_node(a, &t, as_dir, result);
+    if (rc == 0)
+        rc = old_xattrs_note(a, ino, op->path2);
     if (rc == 0 && exists)
         rc = remove_value(a, ino, op->path2, old.len);
     if (rc < 0 || !set || (has_mode && acl_is_mode(op->value)))
@@ -415,6 +457,35 @@ int apply_xattr(struct apply *a, struct result *result)
     if (rc == 0 && (has_mode || is_named(a, ACL_DEFAULT)))
         return old_rights_note(a, op->value, is_named(a, ACL_DEFAULT) ? 0 : acl_permissions(op->value));
     return rc == 0 && is_named(a, ACL_LABEL) ? note_label(a) : rc;
+}
+
+static int set_one(struct apply *a, uint64_t ino, uint32_t mode, struct slice name, struct slice value)
+{
+    const bool is_access = slice_equal(name, slice_from_str(ACL_ACCESS));
+    int rc = old_xattrs_note(a, ino, name);
+
+    if (rc == 0)
+        rc = xattr_replace(a, ino, name, value);
+    if (rc == 0 && (is_access || slice_equal(name, slice_from_str(ACL_DEFAULT))) && acl_check(value) == 0)
+        return old_rights_note(a, value, is_access ? mode : 0);
+    return rc == 0 && slice_equal(name, slice_from_str(ACL_LABEL)) ? note_label(a) : rc;
+}
+
+int xattr_set_all(struct apply *a, uint64_t ino, uint32_t mode, struct slice list)
+{
+    struct slice old = {NULL, 0}, name, value;
+    int rc = xattr_get_all(a->snap, ino, a->arena, &old);
+    struct reader r = reader_make(old);
+
+    while (rc == 0 && protection_next_xattr(&r, &name, &value)) {
+        rc = old_xattrs_note(a, ino, name);
+        if (rc == 0)
+            rc = remove_value(a, ino, name, value.len);
+    }
+    r = reader_make(list);
+    while (rc == 0 && protection_next_xattr(&r, &name, &value))
+        rc = set_one(a, ino, mode, name, value);
+    return rc;
 }
 
 /* ---- reads ---- */

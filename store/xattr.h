@@ -12,6 +12,10 @@
 int apply_xattr(struct apply *a, struct result *result);
 /* -ENODATA: there is none. The value stands in the arena. */
 int xattr_get(struct snap *p, uint64_t ino, struct slice name, struct arena *arena, struct slice *ret_value);
+/* All attributes of a node except the store's own, as a list of base/protection.h in the arena. */
+int xattr_get_all(struct snap *p, uint64_t ino, struct arena *arena, struct slice *ret_list);
+/* Replaces those attributes of a node, which has the given mode, by the list. */
+int xattr_set_all(struct apply *a, uint64_t ino, uint32_t mode, struct slice list);
 /* Adds one that is not there. */
 int xattr_put(struct apply *a, uint64_t ino, struct slice name, struct slice value);
 /* Also in place of the one that is. */

@@ -25,7 +25,7 @@ void staging_init(struct staging *s, struct ctl *c)
 
 static int grant(struct staging *s)
 {
-    struct command cmd = {.kind = COMMAND_LEASE_GRANT, .lease.ttl_s = LEASE_TTL_S};
+    struct command cmd = {.kind = COMMAND_LEASE_GRANT, .lease = {.ttl_s = LEASE_TTL_S, .owned = true}};
     struct result res;
     uint64_t number;
 

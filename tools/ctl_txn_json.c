@@ -166,7 +166,7 @@ static int read_op(struct in *in, json_t *v, unsigned depth, struct op *op)
         op->kind = OP_PUT;
         op->put = (struct op_put){get_bytes(in, inner, "key"), get_bytes(in, inner, "value"),
                                   get_int(in, inner, "lease"), get_bool(in, inner, "prev_kv"),
-                                  get_bool(in, inner, "ignore_value"), get_bool(in, inner, "ignore_lease"), 0};
+                                  get_bool(in, inner, "ignore_value"), get_bool(in, inner, "ignore_lease"), 0, {NULL, 0}};
     } else if ((inner = member(v, "request_delete_range")) != NULL) {
         op->kind = OP_DELETE;
         op->del = (struct op_delete){get_bytes(in, inner, "key"), get_bytes(in, inner, "range_end"),

@@ -46,7 +46,7 @@ static inline bool any_bool(struct gen *g)
 
 static inline struct op_put any_put(struct gen *g)
 {
-    return (struct op_put){any_bytes(g), any_bytes(g), any_int(g), any_bool(g), any_bool(g), any_bool(g), 0};
+    return (struct op_put){any_bytes(g), any_bytes(g), any_int(g), any_bool(g), any_bool(g), any_bool(g), 0, {NULL, 0}};
 }
 
 static inline struct op_delete any_delete(struct gen *g)

@@ -92,7 +92,7 @@ static struct command golden_command(uint16_t kind)
 
     switch (kind) {
     case COMMAND_PUT:
-        cmd.put = (struct op_put){slice_from_str("k"), slice_from_str("v"), 5, true, true, false, 0};
+        cmd.put = (struct op_put){slice_from_str("k"), slice_from_str("v"), 5, true, true, false, 0, {NULL, 0}};
         break;
     case COMMAND_DELETE_RANGE:
         cmd.del = (struct op_delete){slice_from_str("k"), slice_make("\0", 1), true};

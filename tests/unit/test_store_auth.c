@@ -188,6 +188,57 @@ static void a_lease_belongs_to_who_may_write_its_keys(void **state)
     fixture_end(&f);
 }
 
+static void a_lease_of_locks_or_staged_content_has_an_owner(void **state)
+{
+    enum { CLUSTERS = 1, ANNS, OLD_LOCKS, OLD_STAGED, PLAIN };
+    struct op staged = {.kind = OP_PUT, .put = {.key = S("n"), .value = S("v"), .lease = OLD_STAGED, .mode = PUT_STAGE}};
+    struct command grant = {.kind = COMMAND_LEASE_GRANT, .lease = {.ttl_s = 60, .owned = true}};
+    struct command revoke = {.kind = COMMAND_LEASE_REVOKE}, put = put_of("/app/k");
+    struct command take = file_of(COMMAND_FILE_WRITE, "/app/f", "");
+    struct command lock = {.kind = COMMAND_FILE_LOCK,
+                           .lock = {.ino = 5, .session = 1, .kind = LOCK_POSIX, .type = LOCK_SHARED, .lease = OLD_LOCKS}};
+    struct fixture f;
+
+    begin_with_root(&f);
+    add_role(&f, "app");
+    permit(&f, "app", AUTH_READWRITE, "/app/", S("/app0"));
+    add_user(&f, "ann");
+    add_user(&f, "bob");
+    give_role(&f, "ann", "app");
+    give_role(&f, "bob", "app");
+    fixture_apply(&f, (struct command){.kind = COMMAND_CLUSTER_VERSION, .cluster_version.version = VERSION_0_3});
+    for (grant.lease.id = CLUSTERS; grant.lease.id <= PLAIN; grant.lease.id++)
+        assert_int_equal(STATUS_OK, fixture_apply(&f, grant).status);
+    assert_int_equal(STATUS_OK, fixture_apply(&f, lock).status);
+    assert_int_equal(STATUS_OK, fixture_apply(&f, (struct command){.kind = COMMAND_FILE_TXN,
+                                                                   .txn = {.success = &staged, .n_success = 1}}).status);
+    for (revoke.lease.id = CLUSTERS; revoke.lease.id <= ANNS; revoke.lease.id++)
+        assert_int_equal(STATUS_OK, as(&f, "bob", revoke)); /* as members of 0.3 answer */
+
+    fixture_apply(&f, (struct command){.kind = COMMAND_CLUSTER_VERSION, .cluster_version.version = VERSION_0_4});
+    grant.lease.id = CLUSTERS;
+    assert_int_equal(STATUS_OK, fixture_apply(&f, grant).status);
+    grant.lease.id = ANNS;
+    assert_int_equal(STATUS_OK, as(&f, "ann", grant));
+    fixture_apply(&f, (struct command){.kind = COMMAND_LEASE_CHECKPOINT, .checkpoint = {&(struct lease_checkpoint){ANNS, 9}, 1}});
+    for (int64_t id = CLUSTERS; id <= PLAIN; id++) {
+        put.put.lease = revoke.lease.id = id;
+        assert_int_equal(id == PLAIN ? STATUS_OK : STATUS_PERMISSION_DENIED, as(&f, "bob", put));
+        assert_int_equal(id == PLAIN ? STATUS_OK : STATUS_PERMISSION_DENIED, as(&f, "bob", revoke));
+    }
+    assert_int_equal(STATUS_OK, as(&f, "ann", lock)); /* her mount goes on with the lease that it has */
+    lock.lock.lease = ANNS;
+    assert_int_equal(STATUS_PERMISSION_DENIED, as(&f, "bob", lock));
+    take.file.flags |= PUT_STAGED;
+    take.file.value = slice_make("\0\0\0\0\0\0\0\2n", 9);
+    assert_int_equal(STATUS_PERMISSION_DENIED, as(&f, "bob", take));
+    revoke.lease.id = ANNS;
+    assert_int_equal(STATUS_OK, as(&f, "ann", revoke));
+    revoke.lease.id = CLUSTERS;
+    assert_int_equal(STATUS_OK, as(&f, "root", revoke));
+    fixture_end(&f);
+}
+
 static void files_are_their_keys_and_directories_all_below_them(void **state)
 {
     struct fixture f;
@@ -466,6 +517,7 @@ int main(void)
         cmocka_unit_test(a_deleted_role_is_taken_from_its_users),
         cmocka_unit_test(who_asks_decides),
         cmocka_unit_test(a_lease_belongs_to_who_may_write_its_keys),
+        cmocka_unit_test(a_lease_of_locks_or_staged_content_has_an_owner),
         cmocka_unit_test(files_are_their_keys_and_directories_all_below_them),
         cmocka_unit_test(rights_are_those_of_the_model),
     };

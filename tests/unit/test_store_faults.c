@@ -225,6 +225,11 @@ static int apply_commands(struct fixture *f, struct store_batch *b, uint64_t ind
         {.kind = OP_PUT, .put = {.key = S("new"), .value = S("v")}},
         {.kind = OP_RANGE, .range = {.key = S("a"), .range_end = S("z")}},
     };
+    const struct slice protection = slice_make("\10\0\0\0\0\0\0\0\0\0\0\0\3a.b\1v", 18); /* replaces the attributes */
+    struct op protected[] = {
+        {.kind = OP_PUT, .put = {.key = S("/m"), .mode = S_IFDIR | 0700, .protection = protection}},
+        {.kind = OP_PUT, .put = {.key = S("/m/f"), .mode = S_IFREG | 0600, .protection = protection}},
+    };
     struct lease_checkpoint points[] = {{7, 5}};
     const struct lock_op lock = {.ino = 6, .session = 1, .owner = 1, .kind = LOCK_POSIX, .type = LOCK_EXCLUSIVE, .end = 99,
                                  .lease = 8};
@@ -264,6 +269,8 @@ static int apply_commands(struct fixture *f, struct store_batch *b, uint64_t ind
         {.kind = COMMAND_LEASE_EXPIRE, .lease = {.id = 7, .term = 1}},
         {.kind = COMMAND_FILE_SETXATTR, .file = {.path = S("/m/f"), .path2 = S("user.x"), .value = long_bytes(f, 3000)}},
         {.kind = COMMAND_FILE_SETXATTR, .file = {.path = S("/m/f"), .path2 = S("user.x"), .value = S("short")}},
+        {.kind = COMMAND_CLUSTER_VERSION, .cluster_version.version = VERSION_0_4},
+        {.kind = COMMAND_FILE_TXN, .txn = {.success = protected, .n_success = 2}},
         {.kind = COMMAND_FILE_REMOVEXATTR, .file = {.path = S("/m/moved"), .path2 = S("user.kept")}},
         {.kind = COMMAND_FILE_UNLINK, .file = {.path = S("/m/f")}},
         {.kind = COMMAND_COMPACT, .compact.revision = 6},
