@@ -341,7 +341,7 @@ static void lease_and_alarm_messages_agree_with_protobuf_c(void **state)
 
     bytes_init(&b);
     for (int i = 0; i < ROUNDS; i++) {
-        struct lease_op l = {(int64_t)dice_number(&g.d), (int64_t)dice_number(&g.d), dice_number(&g.d)}, l2;
+        struct lease_op l = {(int64_t)dice_number(&g.d), (int64_t)dice_number(&g.d), dice_number(&g.d), false}, l2;
         struct lease_checkpoint items[3] = {{l.id, l.ttl_s}, {l.ttl_s, 0}, {0, 0}}, *items2;
         struct alarm alarms[2] = {{l.term, ALARM_CORRUPT}, {0, ALARM_NOSPACE}}, *alarms2;
         struct alarm_op op = {(int32_t)dice_below(&g.d, 3), (int32_t)dice_below(&g.d, 3), l.term}, op2;
