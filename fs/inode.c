@@ -178,6 +178,7 @@ void inode_table_fini(struct inode_table *t)
         for (struct inode *i = t->by_id[s], *next; i != NULL; i = next) {
             next = i->id_next;
             inode_forget_content(t, i);
+            free((void *)i->last_key.data);
             free((void *)i->name.data);
             free(i);
         }
@@ -216,6 +217,7 @@ static void forget(struct inode_table *t, struct inode *i)
     *at = i->id_next;
     unlink_ino(t, i);
     inode_forget_content(t, i);
+    free((void *)i->last_key.data);
     free((void *)i->name.data);
     free(i);
 }

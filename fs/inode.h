@@ -94,6 +94,7 @@ struct inode {
     int64_t names_ns;     /* of a directory: when a file in it came or went of which the cluster does not know */
     struct list kept;     /* of a dead file that can be opened again through what holds it (kept.c) */
     struct slice kept_key, kept_content; /* owned; content: taken out of the store before compaction has it */
+    struct slice last_key; /* owned: the key that it had when it lost its name, on a mount that is bound to a user (rights.c) */
     int64_t kept_rev;     /* of the key, with that content; higher than any, once that was written to a dead file */
     struct list untold;   /* the kernel is to be told that they changed, and could not be yet; then the node is held */
     uint64_t untold_ms;   /* since when */

@@ -84,6 +84,7 @@ void nodes_detach(struct mount *m, struct inode *i)
         else if (i->buffer != NULL && i->buffer->absent_bytes != 0 && view_content(m, r, &p, &arena, &content) == 0)
             buffer_fill(i->buffer, content);
     }
+    rights_keep_key(m, i, rc == 0 ? &p : NULL);
     name_place_fini(&p);
     arena_fini(&arena);
     i->fresh = false;

@@ -55,7 +55,7 @@ static int add_entry(void *ctx, struct slice name, const struct view *v)
     return bytes_status(&h->names);
 }
 
-static int take_names(struct mount *m, struct dir_handle *h)
+static int take_names(struct mount *m, fuse_req_t req, struct dir_handle *h)
 {
     const struct inode *above = h->node->parent != NULL ? h->node->parent : h->node->kind != NULL ? m->inodes.root : h->node;
     struct view self = {.mode = S_IFDIR, .seen = {.ino = h->node->ino}}, up = {.mode = S_IFDIR, .seen = {.ino = above->ino}};
@@ -68,7 +68,9 @@ static int take_names(struct mount *m, struct dir_handle *h)
         rc = add_entry(h, slice_from_str(".."), &up);
     if (rc < 0)
         return rc;
-    return h->node->kind != NULL ? virtual_list(m, h->node, add_entry, h) : view_list(m, m->read, h->node, add_entry, h);
+    if (h->node->kind != NULL)
+        return virtual_list(m, fuse_req_ctx(req), h->node, add_entry, h);
+    return view_list(m, m->read, h->node, add_entry, h);
 }
 
 static void reply_open(struct mount *m, fuse_req_t req, struct inode *i, struct fuse_file_info *fi)
@@ -204,7 +206,7 @@ static void reply_names(fuse_req_t req, const struct dir_handle *h, size_t size,
 static void readdir_go(struct waiting *w, int error)
 {
     struct dir_handle *h = handle_of(&w->fi);
-    int rc = error != 0 ? -error : take_names(w->m, h);
+    int rc = error != 0 ? -error : take_names(w->m, w->req, h);
 
     if (rc == -EAGAIN && virtual_later(w, readdir_go))
         return;

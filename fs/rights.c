@@ -300,15 +300,64 @@ int rights_ask(const struct mount *m, const struct name_place *p, int access)
     return may(m, access, bytes_slice(&p->key)) ? 0 : -EACCES;
 }
 
+/* The place that a dead node had: the last key of the node that lost its name, and the names below that one. */
+static int last_place(const struct inode *i, struct name_place *p)
+{
+    const struct inode *top = i;
+    int rc;
+
+    while (top->parent != NULL)
+        top = top->parent;
+    if (top->last_key.data == NULL)
+        return -EACCES;
+    bytes_reset(&p->key);
+    bytes_append(&p->key, top->last_key);
+    p->kind = NAME_NODE;
+    p->root = false;
+    for (rc = bytes_status(&p->key); rc == 0 && top != i;) {
+        const struct inode *below = i;
+
+        while (below->parent != top)
+            below = below->parent;
+        rc = name_step(p, below->name);
+        top = below;
+    }
+    return rc;
+}
+
+static int place_of(const struct mount *m, const struct inode *i, struct name_place *p)
+{
+    return inode_is_dead(&m->inodes, i) ? last_place(i, p) : view_place(m, i, p);
+}
+
+void rights_keep_key(const struct mount *m, struct inode *i, const struct name_place *p)
+{
+    struct name_place last;
+    uint8_t *copy = NULL;
+
+    if (m->opt.user == NULL)
+        return;
+    name_place_init(&last);
+    if (p == NULL && last_place(i, &last) == 0)
+        p = &last;
+    if (p != NULL && p->key.len != 0 && p->kind != NAME_PIECE)
+        copy = malloc(p->key.len);
+    if (copy != NULL)
+        memcpy(copy, p->key.data, p->key.len);
+    free((void *)i->last_key.data);
+    i->last_key = slice_make(copy, copy != NULL ? p->key.len : 0); /* without a key nothing is granted */
+    name_place_fini(&last);
+}
+
 int rights_ask_node(const struct mount *m, const struct inode *i, int access)
 {
     struct name_place p;
     int rc;
 
-    if (!rights_bind(m) || inode_is_dead(&m->inodes, i))
+    if (!rights_bind(m))
         return 0;
     name_place_init(&p);
-    rc = view_place(m, i, &p);
+    rc = place_of(m, i, &p);
     if (rc == 0 && i->type == S_IFDIR)
         rc = rights_show_place(m, &p, true) ? 0 : -EACCES;
     else if (rc == 0)
@@ -333,9 +382,9 @@ int rights_ask_handle(const struct mount *m, struct handle *h)
     if (h->echo || h->rights == m->rights.changes)
         return 0;
     name_place_init(&p);
-    if (rights_bind(m) && !inode_is_dead(&m->inodes, h->node))
-        rc = view_place(m, h->node, &p);
-    if (rc == 0 && rights_bind(m) && !inode_is_dead(&m->inodes, h->node))
+    if (rights_bind(m))
+        rc = place_of(m, h->node, &p);
+    if (rc == 0 && rights_bind(m))
         rc = rights_open(m, &p, h->flags & O_ACCMODE);
     name_place_fini(&p);
     if (rc == 0)

@@ -56,7 +56,9 @@ bool rights_show_child(const struct mount *m, enum name_kind kind, struct slice 
 int rights_absent(const struct mount *m, const struct name_place *p);
 /* Content of the key; access: AUTH_READ or AUTH_WRITE. */
 int rights_ask(const struct mount *m, const struct name_place *p, int access);
-/* The same of a node; one that has lost its name was asked for when it was opened. Of a directory: whether it is there. */
+/* A node is about to lose its name, and keeps the rights of that key. p: its place; NULL: a directory above it has gone. */
+void rights_keep_key(const struct mount *m, struct inode *i, const struct name_place *p);
+/* As rights_ask(), of a node, also of one that has lost its name. Of a directory: whether it is there. */
 int rights_ask_node(const struct mount *m, const struct inode *i, int access);
 /* Whether he may open the place with these flags. */
 int rights_open(const struct mount *m, const struct name_place *p, int flags);

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "fs/mount.h"
+#include "fs/virtual_access.h"
 
 #define STATUS_WAIT_MS 2000 /* for the node's own word; then without it */
 
@@ -39,6 +40,7 @@ int virtual_init(struct mount *m)
 void virtual_fini(struct mount *m)
 {
     virtual_old_free(m);
+    store_old_modes_free(m->virtual.modes);
     inode_table_fini(&m->virtual.nodes);
 }
 
@@ -93,8 +95,15 @@ static int get_attributes(struct mount *m, const struct inode *i, struct stat *s
     return i->kind->attributes != NULL ? i->kind->attributes(m, i, st) : 0;
 }
 
-int virtual_list(struct mount *m, const struct inode *dir, virtual_emit emit, void *ctx)
+static int ask_shown(const struct waiting *w, const struct inode *i)
 {
+    return i->kind->shows != NULL ? i->kind->shows(w->m, fuse_req_ctx(w->req), i) : 0;
+}
+
+int virtual_list(struct mount *m, const struct fuse_ctx *by, const struct inode *dir, virtual_emit emit, void *ctx)
+{
+    if (dir->kind->list_for != NULL)
+        return dir->kind->list_for(m, by, dir, emit, ctx);
     return dir->kind->list != NULL ? dir->kind->list(m, dir, emit, ctx) : 0;
 }
 
@@ -125,6 +134,7 @@ void virtual_work(struct mount *m)
 
     if (!list_empty(&v->busy)) {
         virtual_old_work(m);
+        closures_work(m);
         list_take(&v->busy, &round);
         while (!list_empty(&round)) {
             struct waiting *w = LIST_ITEM(round.next, struct waiting, link);
@@ -173,7 +183,9 @@ static int reply_child(struct waiting *w, struct inode *dir, struct slice name, 
         i->number = number;
     }
     e.ino = VIRTUAL_ID_FIRST - 1 + i->id;
-    rc = get_attributes(m, i, &e.attr);
+    rc = ask_shown(w, i);
+    if (rc == 0)
+        rc = get_attributes(m, i, &e.attr);
     if (rc == 0) {
         inode_looked_up(i);
         if (fuse_reply_entry(w->req, &e) < 0)
@@ -339,7 +351,9 @@ static int fill_file(struct waiting *w, struct virtual_file *f)
         f->stream = events_open(m, f->node->number);
         return f->stream != NULL ? 0 : m->virtual.n_streams >= VIRTUAL_STREAMS_MAX ? -ENFILE : -ENOMEM;
     }
-    rc = kind->content(m, f->node, w->name, &f->content);
+    rc = ask_shown(w, f->node);
+    if (rc == 0)
+        rc = kind->content(m, f->node, w->name, &f->content);
     if (rc == 0)
         rc = bytes_status(&f->content);
     if (rc == 0 && m->content_bytes + f->content.len > CONTENT_MAX_BYTES)

@@ -34,7 +34,9 @@
 struct mount;
 struct waiting;
 struct view;
+struct view_source;
 struct store_old;
+struct store_old_modes;
 struct event_stream;
 
 struct virtual_old {
@@ -53,6 +55,8 @@ struct virtual_tree {
     int64_t streamed;         /* revision that all streams have been shown */
     bool streams_behind;      /* somebody waits for a stream that has not been read on to it */
     struct virtual_old old[VIRTUAL_OLD_MAX];
+    struct store_old_modes *modes; /* NULL until another user looks into history/ (virtual_access.c) */
+    bool modes_wanted;             /* a request waits until they have been collected */
     uint64_t uses;
     uint64_t requests;
 };
@@ -65,6 +69,10 @@ struct virtual_kind {
     int (*lookup)(struct mount *m, const struct inode *dir, struct slice name, const struct virtual_kind **ret_kind,
                   int64_t *ret_number);
     int (*list)(struct mount *m, const struct inode *dir, virtual_emit emit, void *ctx);
+    /* In place of list, for a directory that shows each caller other names. */
+    int (*list_for)(struct mount *m, const struct fuse_ctx *by, const struct inode *dir, virtual_emit emit, void *ctx);
+    /* Whether the caller may know of the node, at each lookup and open; -ENOENT if not. NULL: everybody may. */
+    int (*shows)(struct mount *m, const struct fuse_ctx *by, const struct inode *i);
     /* Files and symbolic links; node: what the node's process said, if the kind asks it. */
     int (*content)(struct mount *m, const struct inode *i, struct slice node, struct bytes *out);
     /* Attributes that differ from the default. */
@@ -86,7 +94,7 @@ void virtual_work(struct mount *m);
 int virtual_timeout_ms(const struct mount *m);
 /* The request goes on in again() when more has been collected. False: it has waited too long. */
 bool virtual_later(struct waiting *w, void (*again)(struct waiting *w, int error));
-int virtual_list(struct mount *m, const struct inode *dir, virtual_emit emit, void *ctx);
+int virtual_list(struct mount *m, const struct fuse_ctx *by, const struct inode *dir, virtual_emit emit, void *ctx);
 /* A view of a node for listings. */
 void virtual_view(const struct inode *dir, struct slice name, const struct virtual_kind *kind, struct view *ret_view);
 /* A decimal number as one would print it; -ENOENT. */
@@ -103,13 +111,16 @@ void virtual_read(fuse_req_t req, size_t size, off_t off, struct fuse_file_info 
 void virtual_release(fuse_req_t req, struct fuse_file_info *fi);
 void virtual_poll(fuse_req_t req, struct fuse_file_info *fi, struct fuse_pollhandle *ph);
 
-/* ---- virtual_files.c, virtual_tree.c: the kinds ---- */
+/* ---- virtual_files.c, virtual_tree.c, virtual_history.c: the kinds ---- */
 const struct virtual_kind *virtual_top(void);
 const struct virtual_kind *virtual_kind_rev(void);
 const struct virtual_kind *virtual_kind_history(void);
 const struct virtual_kind *virtual_kind_events(void);
 const struct virtual_kind *virtual_kind_leases(void);
 const struct virtual_kind *virtual_kind_locks(void);
+/* The type of what has the name below p, which is the directory's place if rc is 0. Finishes p. */
+int virtual_look_below(struct mount *m, int rc, const struct view_source *source, struct name_place *p, struct slice name,
+                       mode_t *ret_type);
 void virtual_old_work(struct mount *m);
 void virtual_old_free(struct mount *m);
 

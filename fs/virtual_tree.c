@@ -1,4 +1,4 @@
-/* .quorumfs/rev/N/...: the tree as it was at revision N. .quorumfs/history/PATH/: a file's revisions. */
+/* .quorumfs/rev/N/...: the tree as it was at revision N. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -113,9 +113,8 @@ static int old_source(struct mount *m, const struct inode *i, struct name_place 
     return rc == 0 ? view_place_below(m, top, i, p) : rc;
 }
 
-/* What has the name below p, which is the directory's place if rc is 0. */
-static int look_below(struct mount *m, int rc, const struct view_source *source, struct name_place *p, struct slice name,
-                      mode_t *ret_type)
+int virtual_look_below(struct mount *m, int rc, const struct view_source *source, struct name_place *p, struct slice name,
+                       mode_t *ret_type)
 {
     struct view v;
 
@@ -141,7 +140,7 @@ static int old_lookup(struct mount *m, const struct inode *dir, struct slice nam
 
     name_place_init(&p);
     rc = old_source(m, dir, &p, &source);
-    rc = look_below(m, rc, &source, &p, name, &type);
+    rc = virtual_look_below(m, rc, &source, &p, name, &type);
     if (rc < 0)
         return rc;
     *ret_kind = kind_of_old(type);
@@ -283,239 +282,6 @@ static int rev_list(struct mount *m, const struct inode *dir, virtual_emit emit,
 const struct virtual_kind *virtual_kind_rev(void)
 {
     static const struct virtual_kind kind = {.mode = S_IFDIR | 0555, .lookup = rev_lookup, .list = rev_list};
-
-    return &kind;
-}
-
-/* ---- history/PATH/N ---- */
-
-static const struct virtual_kind *kind_history_tree(void);
-static const struct virtual_kind *kind_versions(void);
-
-/* The place of a node below history/, and of what is its own: for a revision that of the file. */
-static int history_place(struct mount *m, const struct inode *i, struct name_place *p)
-{
-    const struct inode *top = i;
-
-    if (!S_ISDIR(i->kind->mode))
-        i = i->parent;
-    for (top = i; top != NULL && top->kind != virtual_kind_history();)
-        top = top->parent;
-    return i == NULL || top == NULL ? -ESTALE : view_place_below(m, top, i, p);
-}
-
-static int history_lookup(struct mount *m, const struct inode *dir, struct slice name, const struct virtual_kind **ret_kind,
-                          int64_t *ret_number)
-{
-    const struct view_source ever = {.r = m->read, .ever = true};
-    struct name_place p;
-    mode_t type;
-    int rc;
-
-    name_place_init(&p);
-    rc = history_place(m, dir, &p);
-    rc = look_below(m, rc, &ever, &p, name, &type);
-    if (rc < 0)
-        return rc;
-    *ret_kind = type == S_IFDIR ? kind_history_tree() : kind_versions();
-    *ret_number = 0;
-    return 0;
-}
-
-static int emit_history(void *ctx, struct slice name, const struct view *view)
-{
-    struct relabel *r = ctx;
-    struct view v;
-
-    virtual_view(r->dir, name, view->seen.type == S_IFDIR ? kind_history_tree() : kind_versions(), &v);
-    return r->emit(r->ctx, name, &v);
-}
-
-static int history_list(struct mount *m, const struct inode *dir, virtual_emit emit, void *ctx)
-{
-    const struct view_source ever = {.r = m->read, .ever = true};
-    struct relabel r = {dir, emit, ctx};
-    struct name_place p;
-    int rc;
-
-    name_place_init(&p);
-    rc = history_place(m, dir, &p);
-    if (rc == 0)
-        rc = view_list_source(m, &ever, &p, emit_history, &r);
-    name_place_fini(&p);
-    return rc;
-}
-
-/* Who may look into a directory may see what was in it. What has no directory any more is the mount's own user's. */
-static int history_attributes(struct mount *m, const struct inode *i, struct stat *st)
-{
-    uint64_t ino = st->st_ino;
-    struct name_place p;
-    struct view v = {0};
-    int rc;
-
-    name_place_init(&p);
-    rc = history_place(m, i, &p);
-    if (rc == 0)
-        rc = view_at(m, m->read, &p, &v);
-    name_place_fini(&p);
-    if (rc == 0 && v.seen.type == S_IFDIR) {
-        view_fill(m, &v, st);
-        acl_old_mode(m, st);
-        st->st_mode &= ~(mode_t)0222;
-    } else if (rc == 0 && i->kind == kind_history_tree()) {
-        st->st_mode = S_IFDIR | 0500;
-    }
-    st->st_ino = ino;
-    return rc;
-}
-
-/* A revision of the file. */
-static int get_version(struct mount *m, const struct inode *i, int64_t revision, struct arena *arena, struct event *ret_event)
-{
-    struct name_place p;
-    int rc;
-
-    name_place_init(&p);
-    rc = history_place(m, i, &p);
-    if (rc == 0)
-        rc = rights_ask(m, &p, AUTH_READ);
-    if (rc == 0)
-        rc = store_key_version(m->read, bytes_slice(&p.key), revision, arena, ret_event);
-    name_place_fini(&p);
-    return rc;
-}
-
-static int version_attributes(struct mount *m, const struct inode *i, struct stat *st)
-{
-    struct view v = {.uid = m->opt.uid, .gid = m->opt.gid};
-    uint64_t ino = st->st_ino;
-    struct arena arena;
-    struct event e;
-    int rc;
-
-    arena_init(&arena);
-    rc = get_version(m, i, i->number, &arena, &e);
-    if (rc == 0) {
-        v.mode = S_IFREG | ((e.attrs.has & ATTR_MODE ? e.attrs.mode : 0666 & ~m->opt.umask) & 07777);
-        if (e.attrs.has & ATTR_UID)
-            v.uid = e.attrs.uid;
-        if (e.attrs.has & ATTR_GID)
-            v.gid = e.attrs.gid;
-        v.size = e.value_len;
-        v.ctime_ns = e.time_ns;
-        v.mtime_ns = e.attrs.has & ATTR_MTIME ? e.attrs.mtime_ns : e.time_ns;
-        view_fill(m, &v, st);
-        acl_old_mode(m, st);
-        st->st_ino = ino;
-    }
-    arena_fini(&arena);
-    return rc == -ENOENT ? -ESTALE : rc;
-}
-
-static int version_content(struct mount *m, const struct inode *i, struct slice node, struct bytes *out)
-{
-    struct arena arena;
-    struct slice value = {NULL, 0};
-    struct event e;
-    int rc;
-
-    arena_init(&arena);
-    rc = get_version(m, i, i->number, &arena, &e);
-    if (rc == 0 && e.kind != EVENT_DELETE)
-        rc = store_event_value(m->read, &e, &arena, &value);
-    if (rc == 0)
-        bytes_append(out, value);
-    arena_fini(&arena);
-    return rc == -ENOENT ? -ESTALE : rc;
-}
-
-static const struct virtual_kind kind_version = {.mode = S_IFREG | 0444, .content = version_content,
-                                                 .attributes = version_attributes};
-
-static const char deleted[] = ".deleted";
-
-static int versions_lookup(struct mount *m, const struct inode *dir, struct slice name, const struct virtual_kind **ret_kind,
-                           int64_t *ret_number)
-{
-    size_t suffix = sizeof(deleted) - 1;
-    bool wants_deleted = name.len > suffix && memcmp(name.data + name.len - suffix, deleted, suffix) == 0;
-    struct arena arena;
-    struct event e;
-    int rc = virtual_number(slice_make(name.data, name.len - (wants_deleted ? suffix : 0)), ret_number);
-
-    arena_init(&arena);
-    if (rc == 0)
-        rc = get_version(m, dir, *ret_number, &arena, &e);
-    if (rc == 0 && (e.kind == EVENT_DELETE) != wants_deleted)
-        rc = -ENOENT;
-    arena_fini(&arena);
-    *ret_kind = &kind_version;
-    return rc;
-}
-
-struct versions {
-    int64_t revisions[VIRTUAL_HISTORY_MAX]; /* negative: deleted then */
-    size_t n;
-};
-
-static int take_version(void *ctx, const struct event *e)
-{
-    struct versions *v = ctx;
-
-    /* Deleted and made again in one revision, as a rename onto itself may do: the later row counts. */
-    if (v->n > 0 && llabs(v->revisions[v->n - 1]) == e->rev.main)
-        return 0;
-    v->revisions[v->n++] = e->kind == EVENT_DELETE ? -e->rev.main : e->rev.main;
-    return 0;
-}
-
-static int versions_list(struct mount *m, const struct inode *dir, virtual_emit emit, void *ctx)
-{
-    struct versions *v = calloc(1, sizeof(*v));
-    struct name_place p;
-    int rc;
-
-    if (v == NULL)
-        return -ENOMEM;
-    name_place_init(&p);
-    rc = history_place(m, dir, &p);
-    if (rc == 0)
-        rc = rights_ask(m, &p, AUTH_READ);
-    if (rc == 0)
-        rc = store_key_history(m->read, bytes_slice(&p.key), VIRTUAL_HISTORY_MAX, take_version, v);
-    for (size_t i = v->n; rc == 0 && i-- > 0;) { /* the newest last */
-        char name[64];
-        struct view view;
-
-        snprintf(name, sizeof(name), "%lld%s", llabs(v->revisions[i]), v->revisions[i] < 0 ? deleted : "");
-        virtual_view(dir, slice_from_str(name), &kind_version, &view);
-        rc = emit(ctx, slice_from_str(name), &view);
-    }
-    name_place_fini(&p);
-    free(v);
-    return rc;
-}
-
-static const struct virtual_kind *kind_history_tree(void)
-{
-    static const struct virtual_kind kind = {.mode = S_IFDIR | 0555, .lookup = history_lookup, .list = history_list,
-                                             .attributes = history_attributes};
-
-    return &kind;
-}
-
-static const struct virtual_kind *kind_versions(void)
-{
-    static const struct virtual_kind kind = {.mode = S_IFDIR | 0555, .lookup = versions_lookup, .list = versions_list};
-
-    return &kind;
-}
-
-const struct virtual_kind *virtual_kind_history(void)
-{
-    static const struct virtual_kind kind = {.mode = S_IFDIR | 0555, .lookup = history_lookup, .list = history_list,
-                                             .attributes = history_attributes};
 
     return &kind;
 }
