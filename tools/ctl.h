@@ -58,7 +58,7 @@ struct ctl_options {
     const char *peer_urls;
     bool learner;
     bool no_password;
-    bool dry_run, show_diff, prune, batches;
+    bool dry_run, show_diff, prune, batches, owners;
     int64_t tries;
     bool all;
     bool help;
@@ -103,6 +103,8 @@ struct ctl_out {
 
 /* One line on standard error; returns -1. */
 int ctl_fail(const char *format, ...) __attribute__((format(printf, 1, 2)));
+/* One line on standard error that begins with "warning:". */
+void ctl_warn(const char *format, ...) __attribute__((format(printf, 1, 2)));
 /* Writes all to standard output. A reader that went away is no reason for words: -1 without a line. */
 int ctl_out_flush(struct ctl_out *o);
 void ctl_out_text(struct ctl_out *o, const char *format, ...) __attribute__((format(printf, 2, 3)));

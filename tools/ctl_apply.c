@@ -68,6 +68,8 @@ int ctl_apply(struct ctl *c)
         rc = tree_load(c, root, 0, &from);
     if (rc == 0 && from.n != 0 && from.items[0].type != S_IFDIR)
         rc = ctl_fail("%s is a file in the cluster, but %s is a directory", c->opts->args[1], to.dir);
+    if (rc == 0 && c->opts->owners && !from.can_protect)
+        rc = ctl_fail("--owners requires cluster version 0.4: upgrade all members first");
     if (rc == 0)
         rc = turn_into(&from, &to, c->opts->prune);
     tree_fini(&from);
@@ -113,7 +115,7 @@ static int try_command(struct ctl *c, struct slice root, const char *dir, bool l
     if (rc == 0 && (from.n == 0 || from.items[0].type != S_IFDIR))
         rc = ctl_fail("%s is not a directory in the cluster", c->opts->args[0]);
     if (rc == 0)
-        rc = local_write(&from, dir, NULL, NULL);
+        rc = local_write(&from, dir, 0, NULL, NULL);
     tree_rest(&from);
     if (rc == 0) {
         status = local_run(dir, c->opts->args + 1);
@@ -192,7 +194,7 @@ static void show_both(struct ctl *c, struct slice root, const char *file)
     snprintf(theirs, sizeof(theirs), "%s.now", file);
     snprintf(label, sizeof(label), "%s (current version)", c->opts->args[0]);
     if (tree_load(c, root, 0, &now) == 0 && now.n == 1 && now.items[0].type == S_IFREG &&
-        local_write(&now, theirs, NULL, NULL) == 0) {
+        local_write(&now, theirs, 0, NULL, NULL) == 0) {
         local_run(NULL, words);
         unlink(theirs);
     }
@@ -207,7 +209,7 @@ static int edit(struct ctl *c, struct tree *from, const char *file, bool *ret_ke
     struct tree to = {0};
     int64_t revision = 0;
     size_t at = 0;
-    int rc = from->n != 0 ? local_write(from, file, NULL, NULL) : 0;
+    int rc = from->n != 0 ? local_write(from, file, 0, NULL, NULL) : 0;
 
     tree_rest(from);
     if (rc == 0)
@@ -221,7 +223,7 @@ static int edit(struct ctl *c, struct tree *from, const char *file, bool *ret_ke
     if (rc == 0 && to.items[0].type != S_IFREG)
         rc = ctl_fail("%s is no longer a file", file);
     if (rc == 0) {
-        to.items[0].mode = from->n != 0 ? from->items[0].mode : tree_default_mode(S_IFREG);
+        to.items[0].mode = from->n != 0 ? from->items[0].mode : to.items[0].mode & tree_default_mode(S_IFREG);
         rc = changes_find(from, &to, false, &s);
     }
     if (rc == 0 && s.n != 0)

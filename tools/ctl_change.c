@@ -9,13 +9,15 @@
 #include "tools/ctl_stage.h"
 
 #define OTHERS_NAMED 20 /* of files that somebody else has changed */
+#define WARNINGS_MAX 20 /* that name a file */
 #define CHANGE_BYTES 96 /* that one costs beside its key and content: compare, operation, lengths */
 #define STAGE_MIN_BYTES 256 /* shorter content goes with the transaction */
 #define WARN_BYTES (4u * 1024 * 1024) /* what a client of gRPC takes in one message, unless it is told otherwise */
 
 /* ---- what differs ---- */
 
-static int add(struct changes *s, enum change_kind kind, const struct tree_item *from, const struct tree_item *to)
+static int add(struct changes *s, enum change_kind kind, const struct tree_item *from, const struct tree_item *to,
+               const struct protect_plan *plan)
 {
     struct change_item *item;
 
@@ -23,8 +25,10 @@ static int add(struct changes *s, enum change_kind kind, const struct tree_item 
     if (s->items == NULL)
         return ctl_fail("out of memory");
     item = &s->items[s->n++];
-    *item = (struct change_item){kind, to != NULL ? to->path : from->path, from, to};
-    s->bytes += s->from->root.len + item->path.len;
+    *item = (struct change_item){.kind = kind, .path = to != NULL ? to->path : from->path, .from = from, .to = to};
+    if (plan != NULL)
+        item->plan = *plan;
+    s->bytes += s->from->root.len + item->path.len + item->plan.protection.len;
     if (kind == CHANGE_NEW || kind == CHANGE_CONTENT)
         s->bytes += to->type != S_IFDIR ? to->size : 0;
     return 0;
@@ -55,34 +59,83 @@ static bool has_something_in_it(const struct tree *t, const struct tree_item *di
     return false;
 }
 
+/* Warns of what a file does not get back, or refuses the change. */
+static int tell_losses(struct changes *s, struct slice key, const struct tree_item *to, const struct protect_plan *plan)
+{
+    char narrowed[64] = "";
+
+    if (plan->unsafe)
+        return ctl_fail("%.*s has another owner or set-ID bit than it had, and restoring them requires cluster version 0.4: change "
+                        "them through a mount first", (int)key.len, (const char *)key.data);
+    if ((!plan->unknown && !plan->lost) || s->warnings++ >= WARNINGS_MAX)
+        return 0;
+    if (plan->mode != to->mode)
+        snprintf(narrowed, sizeof(narrowed), "; it gets mode %04o instead of %04o", plan->mode, to->mode);
+    ctl_warn("%.*s: %s%s", (int)key.len, (const char *)key.data,
+             plan->lost ? "its owner, special mode bits, ACL and extended attributes cannot be set below cluster version 0.4"
+                        : "the history does not have the ACL and extended attributes of that revision",
+             narrowed);
+    return 0;
+}
+
+/* A directory with the default mode and no owner comes with the first file in it. */
+static bool needs_row(const struct protect_plan *plan)
+{
+    return plan->mode != tree_default_mode(S_IFDIR) || plan->differs;
+}
+
 static int compare_item(struct changes *s, const struct tree_item *to, struct arena *arena)
 {
     const struct tree_item *from = tree_find(s->from, to->path);
-    bool same;
+    bool same = from != NULL && from->type == to->type;
+    struct protect_plan plan;
+    struct slice key;
 
-    if (from != NULL && (from->type == S_IFDIR) != (to->type == S_IFDIR)) {
-        if (s->whole && to->path.len != 0)
-            return add(s, CHANGE_CONTENT, from, to);
+    if (from != NULL && (from->type == S_IFDIR) != (to->type == S_IFDIR) && (!s->whole || to->path.len == 0))
         return ctl_fail("%.*s is a %s in the cluster, but not in %s: %s", (int)to->path.len, (const char *)to->path.data,
                         from->type == S_IFDIR ? "directory" : "file", s->to->dir != NULL ? s->to->dir : "that revision",
                         to->path.len != 0 ? "use --prune to replace it" : "remove it first");
-    }
-    if (to->type == S_IFDIR) {
-        if (to->path.len == 0)
-            return 0; /* the root stays who it is */
-        if (from == NULL)
-            return to->mode != tree_default_mode(S_IFDIR) || !has_something_in_it(s->to, to) ? add(s, CHANGE_NEW, NULL, to) : 0;
-        return from->mode != to->mode ? add(s, CHANGE_MODE, from, to) : 0;
-    }
-    if (from == NULL)
-        return add(s, CHANGE_NEW, NULL, to);
-    if (from->type != to->type)
-        return add(s, CHANGE_CONTENT, from, to);
-    if (same_content(s, from, to, arena, &same) < 0)
+    if (same && to->type == S_IFDIR && to->path.len == 0 && s->to->dir != NULL)
+        return 0; /* a local directory gives only its content to one that exists */
+    if (same && to->type != S_IFDIR && same_content(s, from, to, arena, &same) < 0)
         return -1;
+    if (protect_plan(s->from, s->to, from, to, !same, &s->arena, &plan) < 0 || tree_key(s->from, to->path, arena, &key) < 0 ||
+        tell_losses(s, key.len != 0 ? key : slice_from_str("/"), to, &plan) < 0)
+        return -1;
+    if (from == NULL && to->type == S_IFDIR && !needs_row(&plan) && (to->path.len == 0 || has_something_in_it(s->to, to)))
+        return 0;
     if (!same)
-        return add(s, CHANGE_CONTENT, from, to);
-    return from->mode != to->mode ? add(s, CHANGE_MODE, from, to) : 0;
+        return add(s, from == NULL ? CHANGE_NEW : CHANGE_CONTENT, from, to, &plan);
+    if (from->mode != plan.mode)
+        return add(s, CHANGE_MODE, from, to, &plan);
+    return plan.differs ? add(s, CHANGE_ATTRS, from, to, &plan) : 0;
+}
+
+/* The directories that a restored tree was in come back with it if they are gone. Those that exist are not changed. */
+static int restore_above(struct changes *s)
+{
+    for (size_t i = 0; i < s->to->n_above; i++) {
+        const struct tree_item *to = &s->to->above[i], *now = i < s->from->n_above ? &s->from->above[i] : NULL;
+        struct protect_plan plan;
+
+        if (now != NULL && now->type == S_IFDIR) {
+            if (protect_is_wider(now, to))
+                ctl_warn("%.*s may admit other users than at that revision: roll it back too, or check its owner and mode",
+                         (int)to->path.len, (const char *)to->path.data);
+            continue;
+        }
+        if (protect_plan(s->from, s->to, NULL, to, true, &s->arena, &plan) < 0 || tell_losses(s, to->path, to, &plan) < 0)
+            return -1;
+        if (!needs_row(&plan))
+            continue;
+        if (now != NULL)
+            return ctl_fail("%.*s is a file in the cluster, but not in that revision: remove it first", (int)to->path.len,
+                            (const char *)to->path.data);
+        if (add(s, CHANGE_NEW, NULL, to, &plan) < 0)
+            return -1;
+        s->items[s->n - 1].above = true;
+    }
+    return 0;
 }
 
 /* Whether the item is in a directory that becomes a file. */
@@ -108,7 +161,7 @@ static int remove_rest(struct changes *s, bool in_the_way)
         if (item->implicit || item->path.len == 0 || tree_find(s->to, item->path) != NULL)
             continue;
         if (is_in_the_way(s, item) == in_the_way)
-            rc = add(s, CHANGE_REMOVE, item, NULL);
+            rc = add(s, CHANGE_REMOVE, item, NULL, NULL);
     }
     return rc;
 }
@@ -117,12 +170,13 @@ int changes_find(struct tree *from, struct tree *to, bool whole, struct changes 
 {
     struct changes *s = ret_changes;
     struct arena arena;
-    int rc = 0;
+    int rc;
 
     *s = (struct changes){.ctl = from->ctl, .from = from, .to = to, .whole = whole};
     arena_init(&s->arena);
     arena_init(&arena);
-    if (whole)
+    rc = restore_above(s);
+    if (rc == 0 && whole)
         rc = remove_rest(s, true);
     for (size_t i = 0; rc == 0 && i < to->n; i++) {
         rc = compare_item(s, &to->items[i], &arena);
@@ -130,6 +184,8 @@ int changes_find(struct tree *from, struct tree *to, bool whole, struct changes 
     }
     if (rc == 0 && whole)
         rc = remove_rest(s, false);
+    if (rc == 0 && s->warnings > WARNINGS_MAX)
+        ctl_warn("%zu more files do not get all their attributes back", s->warnings - WARNINGS_MAX);
     arena_fini(&arena);
     tree_rest(from);
     tree_rest(to);
@@ -144,7 +200,7 @@ void changes_fini(struct changes *s)
 /* ---- telling ---- */
 
 static const char *const names[] = {[CHANGE_NEW] = "new", [CHANGE_CONTENT] = "changed", [CHANGE_MODE] = "mode",
-                                    [CHANGE_REMOVE] = "removed"};
+                                    [CHANGE_ATTRS] = "attrs", [CHANGE_REMOVE] = "removed"};
 
 static void put_key(struct bytes *out, const struct tree *t, struct slice path)
 {
@@ -152,6 +208,14 @@ static void put_key(struct bytes *out, const struct tree *t, struct slice path)
     if (path.len != 0)
         bytes_u8(out, '/');
     bytes_append(out, path);
+}
+
+static void put_key_of(struct bytes *out, const struct changes *s, const struct change_item *item)
+{
+    if (item->above)
+        bytes_append(out, item->path);
+    else
+        put_key(out, s->from, item->path);
 }
 
 static void tell_json(struct changes *s, int64_t revision)
@@ -166,7 +230,7 @@ static void tell_json(struct changes *s, int64_t revision)
     ctl_out_text(out, "\"changes\":[");
     for (size_t i = 0; i < s->n; i++) {
         bytes_reset(&key);
-        put_key(&key, s->from, s->items[i].path);
+        put_key_of(&key, s, &s->items[i]);
         ctl_out_text(out, "%s{\"change\":\"%s\",\"key\":", i != 0 ? "," : "", names[s->items[i].kind]);
         ctl_out_base64(out, bytes_slice(&key));
         ctl_out_text(out, "}");
@@ -190,11 +254,11 @@ int changes_tell(struct changes *s, int64_t revision)
 
         counts[item->kind]++;
         ctl_out_text(out, "%-8s ", names[item->kind]);
-        put_key(&out->buf, s->from, item->path);
+        put_key_of(&out->buf, s, item);
         if ((item->to != NULL ? item->to : item->from)->type == S_IFDIR)
             bytes_u8(&out->buf, '/');
         if (item->kind == CHANGE_MODE)
-            ctl_out_text(out, " %04o -> %04o", item->from->mode, item->to->mode);
+            ctl_out_text(out, " %04o -> %04o", item->from->mode, item->plan.mode);
         ctl_out_text(out, "\n");
     }
     for (size_t i = 0; i < sizeof(counts) / sizeof(counts[0]); i++) {
@@ -231,7 +295,7 @@ int changes_show(struct changes *s)
     if (p.items == NULL)
         return ctl_fail("out of memory");
     for (size_t i = 0; i < s->n; i++)
-        if (s->items[i].kind != CHANGE_MODE)
+        if (s->items[i].kind != CHANGE_MODE && s->items[i].kind != CHANGE_ATTRS)
             p.items[p.n++] = s->items[i].path;
     if (p.n == 0)
         return 0;
@@ -281,9 +345,9 @@ static bool writes(const struct change_item *item)
 static int add_op(struct transaction *t, const struct change_item *item, struct slice staged)
 {
     struct op *op = &t->ops[t->n_ops++];
-    struct slice key;
+    struct slice key = item->path;
 
-    if (tree_key(t->s->from, item->path, t->arena, &key) < 0)
+    if (!item->above && tree_key(t->s->from, item->path, t->arena, &key) < 0)
         return -1;
     if (item->to == NULL) {
         op->kind = OP_DELETE;
@@ -292,14 +356,14 @@ static int add_op(struct transaction *t, const struct change_item *item, struct 
         return item->from->type == S_IFDIR ? end_behind(t, key, 0, &op->del.range_end) : 0;
     }
     op->kind = OP_PUT;
-    op->put.key = key;
+    op->put.key = key.len != 0 ? key : slice_from_str("/");
     op->put.ignore_lease = item->from != NULL && item->from->type != S_IFDIR;
-    op->put.ignore_value = item->kind == CHANGE_MODE && item->to->type != S_IFDIR;
+    op->put.ignore_value = !writes(item) && item->to->type != S_IFDIR;
     if (item->to->type == S_IFDIR)
         op->put.ignore_lease = false; /* a file that it replaces takes its lease with it */
-    if (item->to->type != S_IFREG || item->to->mode != (item->from != NULL ? item->from->mode : tree_default_mode(S_IFREG)) ||
-        (item->from != NULL && item->from->type != S_IFREG))
-        op->put.mode = item->to->type | item->to->mode;
+    if (item->plan.stores_mode)
+        op->put.mode = item->to->type | item->plan.mode;
+    op->put.protection = item->plan.protection;
     if (staged.len != 0) {
         op->put.mode |= PUT_STAGED;
         op->put.value = staged;
@@ -333,6 +397,8 @@ static int add_compares(struct transaction *t, size_t at, size_t end, bool batch
     for (size_t i = at; i < end; i++) {
         const struct tree_item *from = s->items[i].from;
 
+        if (s->items[i].above && t->n_compares < TXN_LIMIT_OPS)
+            expect(t, s->items[i].path, NULL); /* the directory would replace a file */
         if ((from != NULL ? from : s->items[i].to)->type == S_IFDIR || (!batches && s->items[i].to != NULL))
             continue;
         if (t->n_compares == TXN_LIMIT_OPS)
@@ -359,7 +425,8 @@ static bool is_staged(const struct change_item *item)
 
 static uint64_t cost_of(const struct changes *s, const struct change_item *item)
 {
-    return CHANGE_BYTES + 2 * (s->from->root.len + item->path.len) + (writes(item) ? item->to->size : 0);
+    return CHANGE_BYTES + 2 * (s->from->root.len + item->path.len) + item->plan.protection.len +
+           (writes(item) ? item->to->size : 0);
 }
 
 /* How many items from at on a batch takes: so many that clients of the API take their revision too. */

@@ -8,14 +8,16 @@
 #ifndef TOOLS_CTL_CHANGE_H
 #define TOOLS_CTL_CHANGE_H
 
-#include "tools/ctl_tree.h"
+#include "tools/ctl_protect.h"
 
-enum change_kind { CHANGE_NEW, CHANGE_CONTENT, CHANGE_MODE, CHANGE_REMOVE };
+enum change_kind { CHANGE_NEW, CHANGE_CONTENT, CHANGE_MODE, CHANGE_ATTRS, CHANGE_REMOVE };
 
 struct change_item {
     enum change_kind kind;
     struct slice path;
     const struct tree_item *from, *to; /* NULL: it was not there, or goes */
+    struct protect_plan plan;
+    bool above; /* a directory on the way to the root; path is its whole key */
 };
 
 struct changes {
@@ -25,6 +27,7 @@ struct changes {
     struct change_item *items;
     size_t n, cap;
     uint64_t bytes;         /* of keys and content to be written */
+    size_t warnings;
     struct arena arena;
 };
 

@@ -42,18 +42,33 @@ static size_t count_files(const struct tree *t)
     return n;
 }
 
+/* Makes the directory, which is closed to others while it is filled. *ret_most: the permissions that the umask leaves, and that
+ * an empty directory of that name had. */
+static int make_top(const char *dir, uint32_t *ret_most)
+{
+    const mode_t mask = umask(0);
+    struct stat st = {.st_mode = 0777};
+
+    umask(mask);
+    if (mkdir(dir, 0700) < 0 && (errno != EEXIST || lstat(dir, &st) < 0 || rmdir(dir) < 0 || mkdir(dir, 0700) < 0))
+        return ctl_fail("cannot create %s: %s", dir,
+                        errno == ENOTEMPTY ? "the directory exists and is not empty" : strerror(errno));
+    *ret_most = st.st_mode & ~mask & 0777;
+    return 0;
+}
+
 static int export_tree(struct ctl *c, struct tree *t, const char *dir)
 {
+    const unsigned flags = LOCAL_SHARED | (c->opts->owners ? LOCAL_OWNERS : 0);
     const size_t n = count_files(t);
+    uint32_t most = 0;
 
     if (t->n == 0)
         return fail_nothing(t);
     if (t->items[0].type != S_IFDIR)
         return ctl_fail("%s is a file: use 'quorumctl fs cat' to print it", c->opts->args[0]);
-    if (mkdir(dir, 0777) < 0 && (errno != EEXIST || rmdir(dir) < 0 || mkdir(dir, 0777) < 0)) /* rmdir takes an empty one alone */
-        return ctl_fail("cannot create %s: %s", dir, errno == ENOTEMPTY ? "the directory exists and is not "
-                                                                          "empty" : strerror(errno));
-    if (local_write(t, dir, NULL, NULL) < 0)
+    if (make_top(dir, &most) < 0 || local_write(t, dir, flags, NULL, NULL) < 0 ||
+        local_protect_dir(t, &t->items[0], dir, flags, most) < 0)
         return -1;
     ctl_tell_left_out(t);
     if (c->out.json)
@@ -326,7 +341,7 @@ static int write_side(struct tree *t, struct kept *kept, const char *top, const 
         return -1;
     if (is_dir)
         dir[n - 1] = '\0';
-    return local_write(t, dir, is_kept_file, kept);
+    return local_write(t, dir, 0, is_kept_file, kept);
 }
 
 static void tell_modes(struct ctl *c, const struct tree *a, const struct tree *b)

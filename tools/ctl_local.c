@@ -8,9 +8,11 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/wait.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
-#include "tools/ctl_tree.h"
+#include "base/acl.h"
+#include "tools/ctl_protect.h"
 
 static int fail_at(const char *what, const char *path)
 {
@@ -72,6 +74,26 @@ failed:
     return -1;
 }
 
+static int read_acl(struct tree *t, const char *path, struct tree_item *item)
+{
+    uint8_t acl[XATTR_VALUE_MAX_BYTES];
+    const ssize_t n = lgetxattr(path, ACL_ACCESS, acl, sizeof(acl));
+    struct bytes list;
+    int rc;
+
+    if (n < 0)
+        return errno == ENODATA || errno == EOPNOTSUPP ? 0 : fail_at("read the access control list of", path);
+    if ((size_t)n > ACL_MAX_BYTES || acl_check(slice_make(acl, (size_t)n)) < 0)
+        return ctl_fail("the access control list of %s is invalid or too long", path);
+    if (acl_is_mode(slice_make(acl, (size_t)n)))
+        return 0;
+    bytes_init(&list);
+    protection_add_xattr(&list, slice_from_str(ACL_ACCESS), slice_make(acl, (size_t)n));
+    rc = bytes_status(&list) == 0 ? arena_copy(&t->arena, bytes_slice(&list), &item->xattrs) : -1;
+    bytes_fini(&list);
+    return rc < 0 ? ctl_fail("out of memory") : 0;
+}
+
 static int add(struct tree *t, const char *full, struct slice path)
 {
     struct tree_item *item;
@@ -87,9 +109,13 @@ static int add(struct tree *t, const char *full, struct slice path)
     if (t->items == NULL)
         return ctl_fail("out of memory");
     item = &t->items[t->n++];
-    *item = (struct tree_item){.type = st.st_mode & S_IFMT, .mode = st.st_mode & 0777, .size = (uint64_t)st.st_size};
+    *item = (struct tree_item){.type = st.st_mode & S_IFMT, .mode = st.st_mode & 0777, .size = (uint64_t)st.st_size,
+                               .bits = st.st_mode & 07000, .has = PROTECT_MODE | PROTECT_UID | PROTECT_GID, .uid = st.st_uid,
+                               .gid = st.st_gid};
     if (item->type == S_IFLNK)
         item->mode = tree_default_mode(S_IFLNK);
+    else if (read_acl(t, full, item) < 0)
+        return -1;
     return arena_copy(&t->arena, path, &item->path) < 0 ? ctl_fail("out of memory") : 0;
 }
 
@@ -144,7 +170,61 @@ int tree_load_local(const char *dir, struct tree *ret_tree)
 
 /* ---- writing ---- */
 
-static int write_file(const char *path, struct slice value, const struct tree_item *item)
+static int set_owner(int dir_fd, const char *path, int at_flags, const struct tree_item *item)
+{
+    return fchownat(dir_fd, path, (item->has & PROTECT_UID) != 0 ? item->uid : (uid_t)-1,
+                    (item->has & PROTECT_GID) != 0 ? item->gid : (gid_t)-1, at_flags);
+}
+
+/* False: the item has no ACL, or the file system does not take it. */
+static bool set_acl(int fd, const struct tree_item *item, uint32_t mode)
+{
+    uint8_t copy[ACL_MAX_BYTES];
+    struct slice acl;
+
+    if (!protect_acl(item, &acl) || acl.len > sizeof(copy))
+        return false;
+    memcpy(copy, acl.data, acl.len);
+    acl_take_mode(copy, acl.len, mode);
+    return fsetxattr(fd, ACL_ACCESS, copy, acl.len, 0) == 0;
+}
+
+/* Only its owner can open the file until its owner, ACL and mode are those of the item. */
+static int protect(int fd, const struct tree *t, const struct tree_item *item, const char *path, unsigned flags, uint32_t most)
+{
+    uint32_t mode = item->mode & most, bits = item->type == S_IFDIR ? item->bits & S_ISVTX : 0;
+
+    if ((flags & LOCAL_OWNERS) != 0) {
+        if (set_owner(fd, "", AT_EMPTY_PATH, item) < 0)
+            return fail_at("set the owner of", path);
+        bits = item->bits & (S_ISVTX | ((item->has & PROTECT_UID) != 0 ? S_ISUID : 0) |
+                             ((item->has & PROTECT_GID) != 0 ? S_ISGID : 0));
+    }
+    if (!set_acl(fd, item, mode)) {
+        if (fremovexattr(fd, ACL_ACCESS) < 0 && errno != ENODATA && errno != EOPNOTSUPP) /* it may have inherited one */
+            return fail_at("remove the access control list of", path);
+        if ((flags & LOCAL_SHARED) != 0)
+            mode &= protect_mode_without_acl(t, item);
+        if (mode != (item->mode & most))
+            ctl_warn("%s has mode %04o instead of %04o, because its access control list %s", path, mode, item->mode,
+                     item->xattrs_unknown ? "is not in the history" : "cannot be copied");
+    }
+    return fchmod(fd, mode | bits) < 0 ? fail_at("set the mode of", path) : 0;
+}
+
+int local_protect_dir(const struct tree *t, const struct tree_item *item, const char *path, unsigned flags, uint32_t most)
+{
+    const int fd = open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    int rc;
+
+    if (fd < 0)
+        return fail_at("set the mode of", path);
+    rc = protect(fd, t, item, path, flags, most);
+    close(fd);
+    return rc;
+}
+
+static int write_file(const struct tree *t, const char *path, struct slice value, const struct tree_item *item, unsigned flags)
 {
     const struct timespec times[2] = {{.tv_nsec = UTIME_NOW},
                                       {item->time_ns / 1000000000, item->time_ns % 1000000000}};
@@ -156,8 +236,12 @@ static int write_file(const char *path, struct slice value, const struct tree_it
         return fail_at("write", path);
     while (at < value.len && (n = write(fd, value.data + at, value.len - at)) > 0)
         at += (size_t)n;
-    if (at < value.len || fchmod(fd, item->mode) < 0 || (item->time_ns > 0 && futimens(fd, times) < 0)) {
+    if (at < value.len || (item->time_ns > 0 && futimens(fd, times) < 0)) {
         fail_at("write", path);
+        close(fd);
+        return -1;
+    }
+    if (protect(fd, t, item, path, flags, 0777) < 0) {
         close(fd);
         return -1;
     }
@@ -170,7 +254,7 @@ static int make_dirs(const char *dir, char *path)
         int rc;
 
         *p = '\0';
-        rc = mkdir(path, 0777);
+        rc = mkdir(path, 0700);
         *p = '/';
         if (rc < 0 && errno != EEXIST)
             return fail_at("create the directory of", path);
@@ -178,7 +262,7 @@ static int make_dirs(const char *dir, char *path)
     return 0;
 }
 
-static int write_item(struct tree *t, const char *dir, const struct tree_item *item, struct arena *arena)
+static int write_item(struct tree *t, const char *dir, const struct tree_item *item, unsigned flags, struct arena *arena)
 {
     char path[4096], target[4096];
     struct slice value;
@@ -186,19 +270,24 @@ static int write_item(struct tree *t, const char *dir, const struct tree_item *i
     if (join(path, sizeof(path), dir, item->path) < 0 || (item->path.len != 0 && make_dirs(dir, path) < 0))
         return -1;
     if (item->type == S_IFDIR)
-        return mkdir(path, 0777) < 0 && errno != EEXIST ? fail_at("create", path) : 0;
+        return mkdir(path, 0700) < 0 && errno != EEXIST ? fail_at("create", path) : 0;
     if (tree_value(t, item, arena, &value) < 0)
         return -1;
     if (item->type == S_IFREG)
-        return write_file(path, value, item);
+        return write_file(t, path, value, item, flags);
     if (value.len >= sizeof(target) || memchr(value.data, 0, value.len) != NULL)
         return ctl_fail("%s has an invalid target", path);
     memcpy(target, value.data, value.len);
     target[value.len] = '\0';
-    return symlink(target, path) < 0 ? fail_at("create the link", path) : 0;
+    if (symlink(target, path) < 0)
+        return fail_at("create the link", path);
+    if ((flags & LOCAL_OWNERS) != 0 && set_owner(AT_FDCWD, path, AT_SYMLINK_NOFOLLOW, item) < 0)
+        return fail_at("set the owner of", path);
+    return 0;
 }
 
-int local_write(struct tree *t, const char *dir, bool (*keep)(void *ctx, const struct tree_item *item), void *ctx)
+int local_write(struct tree *t, const char *dir, unsigned flags, bool (*keep)(void *ctx, const struct tree_item *item),
+                void *ctx)
 {
     struct arena arena;
     char path[4096];
@@ -208,7 +297,7 @@ int local_write(struct tree *t, const char *dir, bool (*keep)(void *ctx, const s
     for (size_t i = 0; rc == 0 && i < t->n; i++) {
         if ((t->items[i].type == S_IFDIR && t->items[i].path.len == 0) || (keep != NULL && !keep(ctx, &t->items[i])))
             continue;
-        rc = write_item(t, dir, &t->items[i], &arena);
+        rc = write_item(t, dir, &t->items[i], flags, &arena);
         arena_reset(&arena);
     }
     for (size_t i = t->n; rc == 0 && i-- > 0;) { /* a directory that forbids writing is closed when all is in it */
@@ -217,8 +306,8 @@ int local_write(struct tree *t, const char *dir, bool (*keep)(void *ctx, const s
         if (item->type != S_IFDIR || item->path.len == 0 || (keep != NULL && !keep(ctx, item)))
             continue;
         rc = join(path, sizeof(path), dir, item->path);
-        if (rc == 0 && chmod(path, item->mode) < 0)
-            rc = fail_at("set the mode of", path);
+        if (rc == 0)
+            rc = local_protect_dir(t, item, path, flags, 0777);
     }
     arena_fini(&arena);
     return rc;
@@ -233,7 +322,10 @@ int local_make_temporary(char *path, size_t size)
 
     if ((size_t)n >= size)
         return ctl_fail("$TMPDIR is too long");
-    return mkdtemp(path) == NULL ? fail_at("create a directory", path) : 0;
+    if (mkdtemp(path) == NULL)
+        return fail_at("create a directory", path);
+    (void)removexattr(path, ACL_DEFAULT); /* files that a program makes there must not bring an ACL of $TMPDIR into the cluster */
+    return 0;
 }
 
 void local_remove(const char *dir)

@@ -35,6 +35,7 @@ enum option_id {
     OPT_DIFF,
     OPT_PRUNE,
     OPT_BATCHES,
+    OPT_OWNERS,
     OPT_TRIES,
     OPT_ALL,
 };
@@ -72,6 +73,7 @@ static const struct option long_options[] = {
     {"diff", no_argument, NULL, OPT_DIFF},
     {"prune", no_argument, NULL, OPT_PRUNE},
     {"batches", no_argument, NULL, OPT_BATCHES},
+    {"owners", no_argument, NULL, OPT_OWNERS},
     {"tries", required_argument, NULL, OPT_TRIES},
     {"all", no_argument, NULL, OPT_ALL},
     {NULL, 0, NULL, 0},
@@ -107,10 +109,10 @@ static const struct {
     {"fs", "cat", CTL_FS, OF_FS, 0, 2, 2},
     {"fs", "history", CTL_FS, OF_FS, 0, 2, 2},
     {"log", NULL, CTL_LOG, BIT(OPT_FROM) | BIT(OPT_LIMIT), 0, 1, 1},
-    {"export", NULL, CTL_EXPORT, BIT(OPT_REV), 0, 2, 2},
+    {"export", NULL, CTL_EXPORT, BIT(OPT_REV) | BIT(OPT_OWNERS), 0, 2, 2},
     {"large", NULL, CTL_LARGE, BIT(OPT_CONSISTENCY) | BIT(OPT_LIMIT), 0, 0, 1},
     {"diff", NULL, CTL_DIFF, 0, 0, 1, 3},
-    {"apply", NULL, CTL_APPLY, BIT(OPT_DRY_RUN) | BIT(OPT_DIFF) | BIT(OPT_PRUNE) | BIT(OPT_BATCHES), 0, 2, 2},
+    {"apply", NULL, CTL_APPLY, BIT(OPT_DRY_RUN) | BIT(OPT_DIFF) | BIT(OPT_PRUNE) | BIT(OPT_BATCHES) | BIT(OPT_OWNERS), 0, 2, 2},
     {"rollback", NULL, CTL_ROLLBACK, BIT(OPT_REV) | BIT(OPT_DRY_RUN) | BIT(OPT_DIFF) | BIT(OPT_BATCHES), 0, 1, 1},
     {"edit", NULL, CTL_EDIT, 0, 0, 1, 1},
     {"atomically", NULL, CTL_ATOMICALLY, BIT(OPT_TRIES), 0, 2, SIZE_MAX},
@@ -261,6 +263,9 @@ static int take_option(int id, const char *arg, struct ctl_options *o)
         return 0;
     case OPT_PRUNE:
         o->prune = true;
+        return 0;
+    case OPT_OWNERS:
+        o->owners = true;
         return 0;
     case OPT_BATCHES:
         o->batches = true;

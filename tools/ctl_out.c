@@ -9,22 +9,36 @@
 
 #define LINE_MAX_BYTES 1000
 
-int ctl_fail(const char *format, ...)
+__attribute__((format(printf, 2, 0))) static void tell(const char *kind, const char *format, va_list ap)
 {
     char *line = NULL;
-    va_list ap;
-    int len;
+    const int len = vasprintf(&line, format, ap);
 
-    va_start(ap, format);
-    len = vasprintf(&line, format, ap);
-    va_end(ap);
     if (len > LINE_MAX_BYTES) /* what to do stands at the end, behind what somebody typed */
-        fprintf(stderr, "quorumctl: %.*s...%s\n", LINE_MAX_BYTES / 2, line, line + len - LINE_MAX_BYTES / 2);
+        fprintf(stderr, "quorumctl: %s%.*s...%s\n", kind, LINE_MAX_BYTES / 2, line, line + len - LINE_MAX_BYTES / 2);
     else
-        fprintf(stderr, "quorumctl: %s\n", len >= 0 ? line : "out of memory");
+        fprintf(stderr, "quorumctl: %s%s\n", kind, len >= 0 ? line : "out of memory");
     if (len >= 0)
         free(line);
+}
+
+int ctl_fail(const char *format, ...)
+{
+    va_list ap;
+
+    va_start(ap, format);
+    tell("", format, ap);
+    va_end(ap);
     return -1;
+}
+
+void ctl_warn(const char *format, ...)
+{
+    va_list ap;
+
+    va_start(ap, format);
+    tell("warning: ", format, ap);
+    va_end(ap);
 }
 
 int ctl_out_flush(struct ctl_out *o)

@@ -5,6 +5,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/acl.h"
+#include "base/protection.h"
 #include "tools/ctl_tree.h"
 
 #define OLD_ROWS 100000 /* of the log, read in one go */
@@ -60,6 +62,9 @@ struct loader {
     struct store_old *old; /* NULL: now */
     struct slice dir;      /* path below the root */
     struct bytes key;
+    struct store_old_xattrs *xattrs; /* as of the tree's revision, or of xattrs_from if that is later */
+    int64_t xattrs_from;             /* the oldest revision whose extended attributes the history has */
+    struct store_old *later;         /* the directories at xattrs_from; NULL unless that is later */
 };
 
 static int get_stat(struct loader *l, struct slice path, bool key_alone, struct node_stat *st)
@@ -69,20 +74,56 @@ static int get_stat(struct loader *l, struct slice path, bool key_alone, struct 
     return (key_alone ? store_stat_key_at : store_stat_at)(l->tree->read, l->old, path, st);
 }
 
-static int add(struct tree *t, struct slice path, const struct node_stat *st)
+/* Whether an item had the same extended attributes at its revision as at the oldest one of which the history has them. */
+static int keeps_xattrs(struct loader *l, struct slice key, const struct node_stat *st, bool *ret_keeps)
 {
-    uint32_t mode = (st->attrs.has & ATTR_MODE) != 0 ? st->attrs.mode : 0;
-    uint32_t type = st->type == NODE_DIRECTORY ? S_IFDIR : (mode & S_IFMT) != 0 ? mode & S_IFMT : S_IFREG;
-    struct tree_item *item;
+    struct tree *t = l->tree;
+    struct node_stat later;
+    struct arena arena;
+    struct event e = {0};
+    int rc = (st->type == NODE_DIRECTORY ? store_stat_at : store_stat_key_at)(t->read, l->later, key, &later);
 
-    if (type != S_IFDIR && type != S_IFREG && type != S_IFLNK) {
-        t->left_out++;
-        return 0;
+    *ret_keeps = rc == 0 && later.type == st->type && later.ino == st->ino;
+    if (!*ret_keeps || later.mod.main == st->mod.main)
+        return rc;
+    arena_init(&arena);
+    for (e.prev = later.mod; rc == 0 && *ret_keeps && e.prev.main > st->mod.main; arena_reset(&arena)) {
+        rc = store_event_at(t->read, e.prev, &arena, &e);
+        *ret_keeps = e.kind == EVENT_PUT && (e.flags & (EVENT_CREATED | EVENT_OF_RENAME)) == 0; /* only content has changed */
     }
-    t->items = arena_room(&t->arena, t->items, t->n, &t->cap, sizeof(*t->items));
-    if (t->items == NULL)
-        return -ENOMEM;
-    item = &t->items[t->n++];
+    arena_fini(&arena);
+    return rc;
+}
+
+static int load_protection(struct loader *l, struct slice key, const struct node_stat *st, struct tree_item *item)
+{
+    const struct attrs *a = &st->attrs;
+    struct tree *t = l->tree;
+    uint64_t names = 1;
+    bool known = true;
+    int rc = 0;
+
+    item->has = ((a->has & ATTR_MODE) != 0 ? PROTECT_MODE : 0) | ((a->has & ATTR_UID) != 0 ? PROTECT_UID : 0) |
+                ((a->has & ATTR_GID) != 0 ? PROTECT_GID : 0);
+    item->bits = (a->has & ATTR_MODE) != 0 && item->type != S_IFLNK ? a->mode & 07000 : 0;
+    item->uid = (a->has & ATTR_UID) != 0 ? a->uid : 0;
+    item->gid = (a->has & ATTR_GID) != 0 ? a->gid : 0;
+    if (l->later != NULL && a->has != 0) /* setting an extended attribute gives a node attributes */
+        rc = keeps_xattrs(l, key, st, &known);
+    if (rc == 0 && known && a->has != 0)
+        rc = store_xattrs_at(t->read, l->xattrs, st->ino, &t->arena, &item->xattrs);
+    if (rc == 0 && l->old == NULL && item->type != S_IFDIR)
+        rc = store_link_count(t->read, st->ino, &names);
+    item->xattrs_unknown = !known;
+    item->linked = names > 1;
+    return rc;
+}
+
+static int load_item(struct loader *l, struct slice key, struct slice path, const struct node_stat *st, struct tree_item *item)
+{
+    const uint32_t mode = (st->attrs.has & ATTR_MODE) != 0 ? st->attrs.mode : 0;
+    const uint32_t type = st->type == NODE_DIRECTORY ? S_IFDIR : (mode & S_IFMT) != 0 ? mode & S_IFMT : S_IFREG;
+
     *item = (struct tree_item){
         .path = path,
         .type = type,
@@ -92,7 +133,73 @@ static int add(struct tree *t, struct slice path, const struct node_stat *st)
         .mod = st->mod.main,
         .time_ns = (st->attrs.has & ATTR_MTIME) != 0 ? st->attrs.mtime_ns : st->time_ns,
     };
+    return load_protection(l, key, st, item);
+}
+
+static int add(struct loader *l, struct slice key, struct slice path, const struct node_stat *st)
+{
+    struct tree *t = l->tree;
+    struct tree_item item;
+    int rc = load_item(l, key, path, st, &item);
+
+    if (rc < 0)
+        return rc;
+    if (item.type != S_IFDIR && item.type != S_IFREG && item.type != S_IFLNK) {
+        t->left_out++;
+        return 0;
+    }
+    t->items = arena_room(&t->arena, t->items, t->n, &t->cap, sizeof(*t->items));
+    if (t->items == NULL)
+        return -ENOMEM;
+    t->items[t->n++] = item;
     return 0;
+}
+
+static int add_above(struct loader *l)
+{
+    struct tree *t = l->tree;
+    int rc = 0;
+
+    for (size_t i = 1; rc == 0 && i < t->root.len; i++) {
+        const struct slice key = slice_make(t->root.data, i);
+        struct node_stat st;
+
+        if (t->root.data[i] != '/')
+            continue;
+        rc = get_stat(l, key, false, &st);
+        if (rc < 0 || st.type == NODE_NONE)
+            break;
+        t->above = arena_room(&t->arena, t->above, t->n_above, &t->cap_above, sizeof(*t->above));
+        rc = t->above != NULL ? load_item(l, key, key, &st, &t->above[t->n_above++]) : -ENOMEM;
+    }
+    return rc;
+}
+
+/* What the cluster can tell of extended attributes, and what it can set. */
+static int begin_protection(struct loader *l)
+{
+    struct tree *t = l->tree;
+    struct store_meta meta;
+    struct slice note;
+    uint16_t status = STATUS_OK;
+    bool more = true;
+    int rc = store_read_meta(t->read, &meta);
+
+    if (rc == 0)
+        rc = store_xattr_get_ino(t->read, 0, slice_from_str(ACL_NOTE), &t->arena, &note);
+    if (rc < 0 && rc != -ENODATA)
+        return rc;
+    t->can_protect = meta.cluster_version >= VERSION_0_4;
+    t->had_acls = rc == 0;
+    t->never_denied = rc == 0 && note.len == 1 ? note.data[0] : 0;
+    rc = store_old_xattrs_since(t->read, &l->xattrs_from);
+    if (rc == 0 && l->xattrs_from > t->revision)
+        rc = store_old_new(l->xattrs_from, &l->later);
+    while (rc == 0 && l->later != NULL && more && status == STATUS_OK)
+        rc = store_old_advance(l->later, t->read, OLD_ROWS, &more, &status);
+    if (rc < 0 || status != STATUS_OK)
+        return rc < 0 ? rc : -ESTALE;
+    return store_old_xattrs_load(t->read, l->later != NULL ? l->xattrs_from : t->revision, &t->arena, &l->xattrs);
 }
 
 /* Such a component has a name of its own in a mount, and none in a directory that may be anywhere. */
@@ -149,7 +256,7 @@ static int add_child(void *ctx, const struct store_child *child)
         rc = get_stat(l, bytes_slice(&l->key), !child->is_dir, &st);
     if (rc == 0)
         rc = arena_copy(&t->arena, slice_make(l->key.data + t->root.len + 1, l->key.len - t->root.len - 1), &path);
-    return rc == 0 ? add(t, path, &st) : rc;
+    return rc == 0 ? add(l, bytes_slice(&l->key), path, &st) : rc;
 }
 
 static int list_dir(struct loader *l, struct slice dir)
@@ -190,9 +297,13 @@ int tree_load(struct ctl *c, struct slice root, int64_t revision, struct tree *r
     if (tree_begin(c, revision, &t->read, &l.old) < 0)
         return -1;
     t->revision = revision != 0 ? revision : store_read_revision(t->read);
-    rc = get_stat(&l, root, false, &st);
+    rc = begin_protection(&l);
+    if (rc == 0)
+        rc = add_above(&l);
+    if (rc == 0)
+        rc = get_stat(&l, root, false, &st);
     if (rc == 0 && st.type != NODE_NONE)
-        rc = add(t, slice_make(NULL, 0), &st);
+        rc = add(&l, root, slice_make(NULL, 0), &st);
     if (rc == 0 && st.type == NODE_DIRECTORY && st.also_key)
         t->left_out++;
     for (size_t i = 0; rc == 0 && i < t->n; i++) /* the list grows by what is in its directories */
@@ -201,6 +312,7 @@ int tree_load(struct ctl *c, struct slice root, int64_t revision, struct tree *r
     if (rc == 0 && t->n != 0)
         qsort(t->items, t->n, sizeof(t->items[0]), order_items);
     store_old_free(l.old);
+    store_old_free(l.later);
     bytes_fini(&l.key);
     return rc < 0 ? fail_errno(rc) : 0;
 }

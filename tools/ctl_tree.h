@@ -20,6 +20,12 @@ struct tree_item {
     uint64_t size;
     int64_t mod;       /* revision of the last change; 0 in a local directory */
     int64_t time_ns;
+    uint32_t bits;       /* the set-ID bits and the sticky bit */
+    unsigned has;        /* which of mode, owner and group it has of its own (base/protection.h) */
+    uint32_t uid, gid;   /* 0 if it has none */
+    struct slice xattrs; /* a list of base/protection.h; of a local file only its access control list */
+    bool xattrs_unknown; /* the history does not have them, and the list is empty */
+    bool linked;         /* it has other names */
 };
 
 struct tree {
@@ -29,6 +35,11 @@ struct tree {
     const char *dir;         /* of a local one; NULL in the cluster */
     struct tree_item *items; /* by path */
     size_t n, cap;
+    struct tree_item *above; /* in the cluster: what is on the way to the root, outermost first; each path is a whole key */
+    size_t n_above, cap_above;
+    bool can_protect;        /* the cluster's version lets a put set owners and extended attributes */
+    bool had_acls;           /* the cluster has or had access control lists, */
+    uint8_t never_denied;    /* and none ever denied these permissions while others had them */
     size_t left_out;         /* names that cannot be a file's, and what is no file, link or directory */
     struct arena arena;
     struct store_read *read; /* NULL: not now */
@@ -55,8 +66,16 @@ void tree_end(struct ctl *c, struct store_read *read); /* NULL is fine */
 
 /* ---- ctl_local.c ---- */
 
-/* Writes items into a directory that is there, with modes and times; keep(ctx, item) says which, NULL: all. */
-int local_write(struct tree *t, const char *dir, bool (*keep)(void *ctx, const struct tree_item *item), void *ctx);
+enum local_flags {
+    LOCAL_OWNERS = 1, /* files get their owners, groups and set-ID bits */
+    LOCAL_SHARED = 2, /* others may reach the files, so one that cannot get its ACL gets a narrower mode */
+};
+
+/* Writes items into a directory that is there, with modes, ACLs and times; keep(ctx, item) says which, NULL: all. */
+int local_write(struct tree *t, const char *dir, unsigned flags, bool (*keep)(void *ctx, const struct tree_item *item),
+                void *ctx);
+/* Gives a directory what protects the item, with at most the permissions `most`. */
+int local_protect_dir(const struct tree *t, const struct tree_item *item, const char *path, unsigned flags, uint32_t most);
 /* An empty directory of our own below $TMPDIR, into path; and its end with all in it. */
 int local_make_temporary(char *path, size_t size);
 void local_remove(const char *dir);

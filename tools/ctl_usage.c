@@ -31,12 +31,13 @@ static const struct {
     {"diff", "diff PATH [REV [REV]]",
      "differences between two revisions, since one revision, or made by the last change"},
     {"export", "export PATH DIR",
-     "copy files to a local directory: --rev N"},
+     "copy files to a local directory: --rev N, --owners copies owners and groups too"},
     {"large", "large [BYTES]",
      "list keys with values above the default limit of clients, or above BYTES, largest first: --limit N --consistency"},
     {"apply", "apply DIR PATH",
      "make the files below PATH match a local directory, in one revision: --dry-run lists the changes, --diff shows their "
-     "content, --prune removes files that DIR does not have, --batches uses several revisions for large changes"},
+     "content, --prune removes files that DIR does not have, --batches uses several revisions for large changes, "
+     "--owners copies owners and groups too"},
     {"rollback", "rollback PATH --rev N",
      "restore a file or directory as it was at revision N, in one revision: --dry-run --diff --batches"},
     {"edit", "edit PATH",
