@@ -11,6 +11,8 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/text.h"
+
 bool logger_level_parse(const char *text, enum log_level *ret_level)
 {
     static const struct {
@@ -139,16 +141,12 @@ static void write_line(const struct logger *l, enum log_level level, const char 
     }
 }
 
-/* The bytes of one character of UTF-8, up to 4; 0: they are none. */
-static size_t utf8_bytes(const char *s)
+/* A character of UTF-8 that has n bytes, at most 3. */
+static unsigned character_at(const uint8_t *p, size_t n)
 {
-    unsigned char c = (unsigned char)s[0];
-    size_t n = c < 0x80 ? 1 : c >= 0xc2 && c < 0xe0 ? 2 : (c & 0xf0) == 0xe0 ? 3 : c >= 0xf0 && c < 0xf5 ? 4 : 0;
-
-    for (size_t i = 1; i < n; i++)
-        if (((unsigned char)s[i] & 0xc0) != 0x80)
-            return 0;
-    return n;
+    if (n == 1)
+        return p[0];
+    return n == 2 ? (p[0] & 0x1fu) << 6 | (p[1] & 0x3fu) : (p[0] & 0xfu) << 12 | (p[1] & 0x3fu) << 6 | (p[2] & 0x3fu);
 }
 
 /* text as the inside of a text of JSON; what has no room is left out. */
@@ -157,12 +155,13 @@ static size_t escape(const char *text, char *out, size_t size)
     size_t len = 0;
 
     while (*text != '\0' && len + 7 < size) {
-        size_t n = utf8_bytes(text);
+        const uint8_t *p = (const uint8_t *)text;
+        const size_t n = utf8_length(p, strnlen(text, 4));
 
         if (n == 0)
             len += (size_t)snprintf(out + len, size - len, "\\ufffd");
-        else if (n == 1 && ((unsigned char)*text < 0x20 || *text == '"' || *text == '\\' || *text == 0x7f))
-            len += (size_t)snprintf(out + len, size - len, "\\u%04x", (unsigned char)*text);
+        else if (text_shown_length(p, n) == 0 || *text == '"' || *text == '\\')
+            len += (size_t)snprintf(out + len, size - len, "\\u%04x", character_at(p, n));
         else
             memcpy(out + len, text, n), len += n;
         text += n != 0 ? n : 1;
@@ -185,17 +184,15 @@ static void write_json(const struct logger *l, enum log_level level, const char 
     write_line(l, level, line, len + 3);
 }
 
-static void write_text(const struct logger *l, enum log_level level, const char *seconds, long ns, const char *text)
+static void write_text(const struct logger *l, enum log_level level, const char *seconds, long ns, char *text)
 {
     char line[LOG_LINE_BYTES];
-    size_t len = (size_t)snprintf(line, sizeof(line), "%s.%03ldZ %-5s %s: %s", seconds, ns / 1000000, level_names[level],
-                                  l->program != NULL ? l->program : "quorumfs", text);
+    size_t len = (size_t)snprintf(line, sizeof(line), "%s.%03ldZ %-5s %.64s: ", seconds, ns / 1000000, level_names[level],
+                                  l->program != NULL ? l->program : "quorumfs");
 
-    if (len > sizeof(line) - 1)
-        len = sizeof(line) - 1;
-    for (size_t i = 0; i < len; i++) /* an outside text cannot forge a second line */
-        if (line[i] == '\n' || line[i] == '\r')
-            line[i] = ' ';
+    for (char *p = text; (p = strpbrk(p, "\n\r")) != NULL; p++) /* an outside text cannot forge a second line */
+        *p = ' ';
+    len += text_escape(slice_from_str(text), line + len, sizeof(line) - 1 - len);
     line[len++] = '\n';
     write_line(l, level, line, len);
 }

@@ -103,3 +103,53 @@ bool base64_get(struct bytes *out, struct slice text)
     out->len = before + written;
     return digits % 4 != 1 && !(plain && url) && (padding == 0 || (digits + padding) % 4 == 0) && padding < 3;
 }
+
+size_t text_shown_length(const uint8_t *p, size_t left)
+{
+    const size_t n = utf8_length(p, left);
+
+    if (n == 0 || *p < 0x20 || *p == 0x7f || (*p == 0xc2 && p[1] < 0xa0)) /* both sets of control characters */
+        return 0;
+    if (*p == 0xe2 && p[1] == 0x80 && p[2] >= 0xa8 && p[2] <= 0xae) /* U+2028 to U+202E: separators, embeddings, overrides */
+        return 0;
+    return *p == 0xe2 && p[1] == 0x81 && p[2] >= 0xa6 && p[2] <= 0xa9 ? 0 : n; /* U+2066 to U+2069: isolates */
+}
+
+bool text_is_shown(struct slice text)
+{
+    for (size_t i = 0, n; i < text.len; i += n) {
+        n = text_shown_length(text.data + i, text.len - i);
+        if (n == 0)
+            return false;
+    }
+    return true;
+}
+
+size_t text_escape(struct slice text, char *out, size_t size)
+{
+    static const char digits[] = "0123456789abcdef";
+    size_t len = 0;
+
+    for (size_t i = 0; i < text.len;) {
+        const uint8_t c = text.data[i];
+        const size_t n = text_shown_length(text.data + i, text.len - i);
+        const char escape[] = {'\\', c == '\n' ? 'n' : c == '\t' ? 't' : 'x', digits[c >> 4], digits[c & 15]};
+        const size_t put = n != 0 ? n : escape[1] == 'x' ? sizeof(escape) : 2;
+
+        if (put > size - len)
+            break;
+        memcpy(out + len, n != 0 ? (const char *)text.data + i : escape, put);
+        len += put;
+        i += n != 0 ? n : 1;
+    }
+    return len;
+}
+
+void text_put_escaped(struct bytes *out, struct slice text)
+{
+    const size_t room = TEXT_ESCAPE_BYTES * text.len;
+    char *p = room != 0 ? (char *)bytes_grow(out, room) : NULL;
+
+    if (p != NULL)
+        out->len -= room - text_escape(text, p, room);
+}

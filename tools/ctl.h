@@ -99,18 +99,24 @@ int ctl_txn_parse_json(const char *text, size_t len, struct arena *arena, struct
 struct ctl_out {
     struct bytes buf;
     bool json, hex;
+    bool terminal; /* standard output is one, so control characters are escaped */
 };
 
-/* One line on standard error; returns -1. */
+/* One line on standard error, with escapes for control characters; returns -1. */
 int ctl_fail(const char *format, ...) __attribute__((format(printf, 1, 2)));
 /* One line on standard error that begins with "warning:". */
 void ctl_warn(const char *format, ...) __attribute__((format(printf, 1, 2)));
 /* Writes all to standard output. A reader that went away is no reason for words: -1 without a line. */
 int ctl_out_flush(struct ctl_out *o);
+/* The same without escapes on a terminal: for a file that is printed as cat(1) does, and for the screen of top. */
+int ctl_out_flush_raw(struct ctl_out *o);
+/* Prints a key, a path or another name: on a terminal with escapes, also for line ends, and else as it is. */
+void ctl_out_key(struct ctl_out *o, struct slice key);
+void ctl_out_key_line(struct ctl_out *o, struct slice key); /* the same as a line; all of it as \x escapes with --hex */
 void ctl_out_text(struct ctl_out *o, const char *format, ...) __attribute__((format(printf, 2, 3)));
 void ctl_out_base64(struct ctl_out *o, struct slice s); /* in quotes */
 void ctl_out_quoted(struct ctl_out *o, struct slice s); /* in quotes, with escapes, on one line */
-void ctl_out_line(struct ctl_out *o, struct slice s);   /* as it is, or all of it as \x escapes with --hex */
+void ctl_out_line(struct ctl_out *o, struct slice s);   /* a value: as it is, or all of it as \x escapes with --hex */
 void ctl_out_time(struct ctl_out *o, int64_t time_ns);  /* UTC, in seconds */
 void ctl_out_kv_json(struct ctl_out *o, const struct kv *kv);
 void ctl_out_range_json(struct ctl_out *o, const struct range_result *r); /* members of an object, without braces */

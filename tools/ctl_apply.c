@@ -195,7 +195,7 @@ static void show_both(struct ctl *c, struct slice root, const char *file)
     snprintf(label, sizeof(label), "%s (current version)", c->opts->args[0]);
     if (tree_load(c, root, 0, &now) == 0 && now.n == 1 && now.items[0].type == S_IFREG &&
         local_write(&now, theirs, 0, NULL, NULL) == 0) {
-        local_run(NULL, words);
+        local_show(&c->out, NULL, words);
         unlink(theirs);
     }
     tree_fini(&now);
@@ -266,7 +266,7 @@ int ctl_edit(struct ctl *c)
         snprintf(file, sizeof(file), "%s/%.*s", dir, (int)((const char *)root.data + root.len - name), name);
         rc = edit(c, &from, file, &keep);
         if (keep)
-            fprintf(stderr, "quorumctl: your changes were saved in %s\n", file);
+            ctl_fail("your changes were saved in %s", file);
         else
             local_remove(dir);
     }

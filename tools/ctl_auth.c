@@ -12,7 +12,7 @@
 
 #include "base/password.h"
 #include "store/auth.h"
-#include "tools/ctl.h"
+#include "tools/ctl_name.h"
 
 /* ---- passwords ---- */
 
@@ -122,9 +122,9 @@ static int show_name(void *ctx, struct slice name)
 
     if (o->json) {
         ctl_out_text(o, names->n++ > 0 ? "," : "");
-        ctl_out_quoted(o, name);
+        ctl_out_json_string(o, name);
     } else {
-        ctl_out_line(o, name);
+        ctl_out_key_line(o, name);
     }
     return 0;
 }
@@ -159,16 +159,20 @@ static int list(struct ctl *c, const char *what, list_fn each)
 static void show_user(struct ctl_out *o, const struct auth_user *user)
 {
     if (!o->json) {
-        ctl_out_text(o, "User: %.*s\nRoles:", (int)user->name.len, (const char *)user->name.data);
-        for (size_t i = 0; i < user->n_roles; i++)
-            ctl_out_text(o, " %.*s", (int)user->roles[i].len, (const char *)user->roles[i].data);
+        ctl_out_text(o, "User: ");
+        ctl_out_key(o, user->name);
+        ctl_out_text(o, "\nRoles:");
+        for (size_t i = 0; i < user->n_roles; i++) {
+            ctl_out_text(o, " ");
+            ctl_out_key(o, user->roles[i]);
+        }
         ctl_out_text(o, "\n");
         return;
     }
     ctl_out_text(o, "{\"roles\":[");
     for (size_t i = 0; i < user->n_roles; i++) {
         ctl_out_text(o, i > 0 ? "," : "");
-        ctl_out_quoted(o, user->roles[i]);
+        ctl_out_json_string(o, user->roles[i]);
     }
     ctl_out_text(o, "]}\n");
 }
@@ -193,7 +197,9 @@ static void show_role(struct ctl_out *o, const struct auth_role *role)
     static const char *const access[] = {"READ", "WRITE", "READWRITE"};
 
     if (!o->json) {
-        ctl_out_text(o, "Role %.*s\n", (int)role->name.len, (const char *)role->name.data);
+        ctl_out_text(o, "Role ");
+        ctl_out_key(o, role->name);
+        ctl_out_text(o, "\n");
         for (int what = AUTH_READ; what <= AUTH_WRITE; what++) {
             ctl_out_text(o, what == AUTH_READ ? "KV Read:\n" : "KV Write:\n");
             for (size_t i = 0; i < role->n_permissions; i++)

@@ -210,14 +210,6 @@ static void put_key(struct bytes *out, const struct tree *t, struct slice path)
     bytes_append(out, path);
 }
 
-static void put_key_of(struct bytes *out, const struct changes *s, const struct change_item *item)
-{
-    if (item->above)
-        bytes_append(out, item->path);
-    else
-        put_key(out, s->from, item->path);
-}
-
 static void tell_json(struct changes *s, int64_t revision)
 {
     struct ctl_out *out = &s->ctl->out;
@@ -230,7 +222,10 @@ static void tell_json(struct changes *s, int64_t revision)
     ctl_out_text(out, "\"changes\":[");
     for (size_t i = 0; i < s->n; i++) {
         bytes_reset(&key);
-        put_key_of(&key, s, &s->items[i]);
+        if (s->items[i].above)
+            bytes_append(&key, s->items[i].path);
+        else
+            put_key(&key, s->from, s->items[i].path);
         ctl_out_text(out, "%s{\"change\":\"%s\",\"key\":", i != 0 ? "," : "", names[s->items[i].kind]);
         ctl_out_base64(out, bytes_slice(&key));
         ctl_out_text(out, "}");
@@ -254,7 +249,11 @@ int changes_tell(struct changes *s, int64_t revision)
 
         counts[item->kind]++;
         ctl_out_text(out, "%-8s ", names[item->kind]);
-        put_key_of(&out->buf, s, item);
+        ctl_out_key(out, item->above ? item->path : s->from->root);
+        if (!item->above && item->path.len != 0) {
+            bytes_u8(&out->buf, '/');
+            ctl_out_key(out, item->path);
+        }
         if ((item->to != NULL ? item->to : item->from)->type == S_IFDIR)
             bytes_u8(&out->buf, '/');
         if (item->kind == CHANGE_MODE)
@@ -578,7 +577,7 @@ void changes_tell_others(struct changes *s, size_t done)
     if (o.n > OTHERS_NAMED)
         bytes_append(&o.names, slice_from_str(", ..."));
     bytes_u8(&o.names, 0);
-    fprintf(stderr, "quorumctl: %s written, because others have changed: %s\n", done == 0 ? "nothing was" : "the rest was not",
-            bytes_status(&o.names) == 0 ? (const char *)o.names.data : "?");
+    ctl_fail("%s written, because others have changed: %s", done == 0 ? "nothing was" : "the rest was not",
+             bytes_status(&o.names) == 0 ? (const char *)o.names.data : "?");
     bytes_fini(&o.names);
 }

@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/help.h"
 #include "base/nearest.h"
@@ -111,6 +112,7 @@ int ctl_data_main(int argc, char **argv)
 
     d.ctl.out.json = d.opts.json;
     d.ctl.out.hex = d.opts.hex;
+    d.ctl.out.terminal = isatty(STDOUT_FILENO) == 1;
     if (rc == 0 && d.opts.help) {
         ctl_usage(&d.ctl.out.buf, d.n_words > 0 ? d.words[0] : NULL, help_width(stdout));
         rc = ctl_out_flush(&d.ctl.out);

@@ -89,7 +89,7 @@ static int print_child(void *ctx, const struct store_child *child)
         ctl_out_text(out, "}");
     } else {
         ctl_out_text(out, "%-9s %9" PRIu64 " %9" PRId64 " ", type_of(&st), st.size, st.mod.main);
-        ctl_out_line(out, child->component);
+        ctl_out_key_line(out, child->component);
     }
     return 0;
 }
@@ -148,6 +148,8 @@ static int print_content(struct fs *f, struct slice path)
     if (rc == 0 && status == STATUS_OK)
         bytes_append(&f->c->out.buf, value);
     arena_fini(&arena);
+    if (rc == 0 && status == STATUS_OK)
+        return ctl_out_flush_raw(&f->c->out);
     if (rc == 0 && status == STATUS_KEY_NOT_FOUND)
         return fail_no_file(f, f->c->opts->args[1]);
     return rc < 0 ? fail_errno(rc) : status != STATUS_OK ? ctl_fail_status(status) : 0;

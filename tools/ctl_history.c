@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/text.h"
 #include "proto/via.h"
 #include "tools/ctl_name.h"
 #include "tools/ctl_tree.h"
@@ -15,9 +16,9 @@
 void ctl_tell_left_out(const struct tree *t)
 {
     if (t->left_out != 0)
-        fprintf(stderr, "quorumctl: skipped %zu entr%s below %s: special files, or keys that are not valid file names\n",
-                t->left_out, t->left_out == 1 ? "y" : "ies",
-                t->dir != NULL ? t->dir : t->root.len != 0 ? (const char *)t->root.data : "/");
+        ctl_fail("skipped %zu entr%s below %s: special files, or keys that are not valid file names", t->left_out,
+                 t->left_out == 1 ? "y" : "ies",
+                 t->dir != NULL ? t->dir : t->root.len != 0 ? (const char *)t->root.data : "/");
 }
 
 static int fail_nothing(const struct tree *t)
@@ -157,7 +158,7 @@ static void print_member(struct history *h, uint64_t id)
 {
     for (size_t i = 0; i < h->n_members; i++)
         if (h->members[i].id == id && h->members[i].name.len != 0) {
-            ctl_out_text(&h->c->out, "%.*s", (int)h->members[i].name.len, (const char *)h->members[i].name.data);
+            ctl_out_key(&h->c->out, h->members[i].name);
             return;
         }
     ctl_out_text(&h->c->out, "%" PRIx64, id);
@@ -318,13 +319,21 @@ static int make_parents(char *path, size_t from)
 struct kept {
     bool (*keep)(void *ctx, const struct tree_item *item);
     void *ctx;
+    bool terminal;
 };
+
+/* diff(1) prints a line end in a name as it is, for instance in "Binary files ... differ". On a terminal such a file is compared
+ * by itself, under a label. */
+static bool needs_label(const struct kept *k, const struct tree_item *item)
+{
+    return k->terminal && !text_is_shown(item->path);
+}
 
 static bool is_kept_file(void *ctx, const struct tree_item *item)
 {
     const struct kept *k = ctx;
 
-    return item->type != S_IFDIR && k->keep(k->ctx, item);
+    return item->type != S_IFDIR && !needs_label(k, item) && k->keep(k->ctx, item);
 }
 
 /* Files of t below top/side, at their whole paths: so the lines of a diff name them as a mount has them. */
@@ -352,17 +361,81 @@ static void tell_modes(struct ctl *c, const struct tree *a, const struct tree *b
         if (was == NULL || was->type != now->type || was->mode == now->mode)
             continue;
         ctl_out_text(&c->out, "mode %04o -> %04o ", was->mode, now->mode);
-        bytes_append(&c->out.buf, b->root);
+        ctl_out_key(&c->out, b->root);
         if (now->path.len != 0)
             bytes_u8(&c->out.buf, '/');
-        bytes_append(&c->out.buf, now->path);
+        ctl_out_key(&c->out, now->path);
         bytes_u8(&c->out.buf, '\n');
     }
 }
 
+/* Writes what the tree has at the path to the file top/side.one, and makes its label. A link is written as its target. */
+static int write_labelled(struct tree *t, struct slice path, const char *top, char side, struct bytes *label)
+{
+    const struct tree_item *item = tree_find(t, path);
+    struct slice value = {NULL, 0};
+    struct arena arena;
+    char file[600];
+    FILE *f;
+    int rc;
+
+    bytes_u8(label, (uint8_t)side);
+    text_put_escaped(label, t->root);
+    bytes_u8(label, '/');
+    text_put_escaped(label, path);
+    bytes_u8(label, 0);
+    snprintf(file, sizeof(file), "%s/%c.one", top, side);
+    f = bytes_status(label) == 0 ? fopen(file, "we") : NULL;
+    if (f == NULL)
+        return ctl_fail("cannot write %s: %s", file, strerror(errno));
+    arena_init(&arena);
+    rc = item != NULL && item->type != S_IFDIR ? tree_value(t, item, &arena, &value) : 0;
+    if (rc == 0 && value.len != 0 && fwrite(value.data, value.len, 1, f) != 1)
+        rc = ctl_fail("cannot write %s: %s", file, strerror(errno));
+    arena_fini(&arena);
+    tree_rest(t);
+    return fclose(f) != 0 && rc == 0 ? ctl_fail("cannot write %s: %s", file, strerror(errno)) : rc;
+}
+
+static int show_labelled(struct tree *a, struct tree *b, struct slice path, const char *top)
+{
+    struct bytes label_a, label_b;
+    int rc;
+
+    bytes_init(&label_a);
+    bytes_init(&label_b);
+    rc = write_labelled(a, path, top, 'a', &label_a);
+    if (rc == 0)
+        rc = write_labelled(b, path, top, 'b', &label_b);
+    if (rc == 0) {
+        char *const words[] = {"diff", "-u", "--label", (char *)label_a.data, "--label", (char *)label_b.data, "a.one", "b.one",
+                               NULL};
+
+        rc = local_show(&a->ctl->out, top, words);
+    }
+    bytes_fini(&label_a);
+    bytes_fini(&label_b);
+    return rc == 0 || rc == 1 ? 0 : -1;
+}
+
+static int show_all_labelled(struct tree *a, struct tree *b, const struct kept *kept, const char *top)
+{
+    int rc = 0;
+
+    for (size_t i = 0; rc == 0 && i < a->n + b->n; i++) {
+        const struct tree_item *item = i < a->n ? &a->items[i] : &b->items[i - a->n];
+        const struct tree_item *shown = i < a->n ? NULL : tree_find(a, item->path);
+
+        if (item->type != S_IFDIR && (shown == NULL || shown->type == S_IFDIR) && needs_label(kept, item) &&
+            kept->keep(kept->ctx, item))
+            rc = show_labelled(a, b, item->path, top);
+    }
+    return rc;
+}
+
 int ctl_show_diff(struct tree *a, struct tree *b, bool (*keep)(void *ctx, const struct tree_item *item), void *ctx)
 {
-    struct kept kept = {keep, ctx};
+    struct kept kept = {keep, ctx, a->ctl->out.terminal};
     char *const words[] = {"diff", "-ruN", "--no-dereference", "--", "a", "b", NULL};
     char top[512];
     int rc;
@@ -375,9 +448,11 @@ int ctl_show_diff(struct tree *a, struct tree *b, bool (*keep)(void *ctx, const 
     tree_rest(a);
     tree_rest(b);
     if (rc == 0)
-        rc = local_run(top, words);
+        rc = local_show(&a->ctl->out, top, words);
+    if (rc == 0 || rc == 1) /* 1: there are differences */
+        rc = show_all_labelled(a, b, &kept, top);
     local_remove(top);
-    return rc == 1 ? 0 : rc == 0 ? 0 : -1; /* 1: there are differences */
+    return rc == 0 ? 0 : -1;
 }
 
 struct pair {

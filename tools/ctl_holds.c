@@ -120,7 +120,7 @@ static int print_key(void *ctx, struct slice key)
         ctl_out_text(l->out, l->n_keys++ != 0 ? "," : "");
         ctl_out_base64(l->out, key);
     } else {
-        ctl_out_line(l->out, key);
+        ctl_out_key_line(l->out, key);
     }
     return 0;
 }
@@ -284,7 +284,7 @@ static void print_lock(struct ctl_out *out, const struct lock_op *lock, struct s
     ctl_out_text(out, "%-5s %-9s %s  ", lock->wait ? "waits" : "held", type, kind);
     ctl_out_text(out, "pid %" PRIu32 " of mount %" PRIx64 "  ", lock->pid, lock->session);
     if (key.len != 0)
-        bytes_append(&out->buf, key);
+        ctl_out_key(out, key);
     else
         ctl_out_text(out, "a file without a name, number %" PRIu64, lock->ino);
     ctl_out_text(out, "\n");

@@ -80,7 +80,7 @@ static void print_prev(struct ctl_out *o, const struct kv *kv)
 {
     if (kv == NULL)
         return;
-    ctl_out_line(o, kv->key);
+    ctl_out_key_line(o, kv->key);
     ctl_out_line(o, kv->value);
 }
 

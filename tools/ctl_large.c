@@ -72,7 +72,7 @@ static void print(struct ctl_out *out, const struct looking *l, size_t limit)
             ctl_out_text(out, ",\"bytes\":%" PRIu64 ",\"revision\":%" PRId64 "}", f->bytes, f->revision);
         } else {
             ctl_out_text(out, "%9" PRIu64 " %9" PRId64 " ", f->bytes, f->revision);
-            ctl_out_line(out, slice_make(f->key, f->len));
+            ctl_out_key_line(out, slice_make(f->key, f->len));
         }
     }
 }

@@ -143,6 +143,7 @@ int ctl_open(const struct ctl_options *opts, struct ctl *c)
     int rc;
 
     *c = (struct ctl){.opts = opts, .out = {.json = opts->json, .hex = opts->hex}};
+    c->out.terminal = isatty(STDOUT_FILENO) == 1;
     if (find_socket(opts, c->socket, sizeof(c->socket)) < 0)
         return -1;
     if (client_check_path(c->socket, text, sizeof(text)) < 0)

@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/wait.h>
 #include <sys/xattr.h>
 #include <unistd.h>
@@ -349,7 +350,8 @@ void local_remove(const char *dir)
 
 /* ---- programs ---- */
 
-int local_run(const char *dir, char *const argv[])
+/* output: the descriptor that becomes its standard output; -1: ours. */
+static int run(const char *dir, char *const argv[], int output)
 {
     /* Ctrl-C is for the program: who runs it has to clear up behind it. */
     void (*interrupt)(int) = signal(SIGINT, SIG_IGN), (*quit)(int) = signal(SIGQUIT, SIG_IGN);
@@ -360,7 +362,7 @@ int local_run(const char *dir, char *const argv[])
         signal(SIGPIPE, SIG_DFL);
         signal(SIGINT, interrupt);
         signal(SIGQUIT, quit);
-        if (dir == NULL || chdir(dir) == 0)
+        if ((output < 0 || dup2(output, STDOUT_FILENO) >= 0) && (dir == NULL || chdir(dir) == 0))
             execvp(argv[0], argv);
         ctl_fail("cannot run %s: %s", argv[0], strerror(errno));
         _exit(127);
@@ -372,4 +374,30 @@ int local_run(const char *dir, char *const argv[])
     if (pid < 0 || rc < 0)
         return ctl_fail("cannot run %s: %s", argv[0], strerror(errno));
     return WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
+}
+
+int local_run(const char *dir, char *const argv[])
+{
+    return run(dir, argv, -1);
+}
+
+int local_show(struct ctl_out *out, const char *dir, char *const argv[])
+{
+    uint8_t piece[16384];
+    off_t at = 0;
+    ssize_t n = 0;
+    int fd, status;
+
+    if (!out->terminal)
+        return local_run(dir, argv);
+    fd = memfd_create("output", MFD_CLOEXEC);
+    if (fd < 0)
+        return fail_at("keep the output of", argv[0]);
+    status = run(dir, argv, fd);
+    for (; status >= 0 && (n = pread(fd, piece, sizeof(piece), at)) > 0; at += n)
+        bytes_raw(&out->buf, piece, (size_t)n);
+    if (n < 0)
+        status = fail_at("read the output of", argv[0]);
+    close(fd);
+    return ctl_out_flush(out) < 0 ? -1 : status;
 }

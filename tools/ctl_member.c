@@ -137,11 +137,14 @@ static void text_members(struct ctl_out *o, const struct socket_member_done *r)
 {
     for (size_t i = 0; i < r->n_members; i++) {
         const struct socket_member *m = &r->members[i];
+        const struct slice texts[] = {m->name, m->peer_urls, m->client_urls};
 
-        ctl_out_text(o, ID_TEXT ", %s, %.*s, %.*s, %.*s, %s\n", m->id, m->name.len != 0 ? "started" : "unstarted",
-                     slice_width(m->name), (const char *)m->name.data, slice_width(m->peer_urls),
-                     (const char *)m->peer_urls.data, slice_width(m->client_urls), (const char *)m->client_urls.data,
-                     m->learner ? "true" : "false");
+        ctl_out_text(o, ID_TEXT ", %s, ", m->id, m->name.len != 0 ? "started" : "unstarted");
+        for (size_t k = 0; k < sizeof(texts) / sizeof(texts[0]); k++) {
+            ctl_out_key(o, texts[k]);
+            ctl_out_text(o, ", ");
+        }
+        ctl_out_text(o, "%s\n", m->learner ? "true" : "false");
     }
 }
 

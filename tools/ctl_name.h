@@ -10,8 +10,6 @@
 
 #include "tools/ctl.h"
 
-/* UTF-8 without any character that a terminal obeys. */
-bool ctl_is_shown(struct slice text);
 /* As it is if it is one plain word, else in quotes, with escapes. */
 void ctl_out_name(struct ctl_out *o, struct slice name);
 /* A string of JSON; what is no UTF-8 stands as if each byte were a character. */

@@ -5,19 +5,21 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/text.h"
 #include "tools/ctl.h"
 
 #define LINE_MAX_BYTES 1000
 
 __attribute__((format(printf, 2, 0))) static void tell(const char *kind, const char *format, va_list ap)
 {
-    char *line = NULL;
+    char *line = NULL, head[TEXT_ESCAPE_BYTES * LINE_MAX_BYTES], tail[TEXT_ESCAPE_BYTES * LINE_MAX_BYTES / 2];
     const int len = vasprintf(&line, format, ap);
+    const struct slice text = len >= 0 ? slice_make(line, (size_t)len) : slice_from_str("out of memory");
+    const size_t half = text.len > LINE_MAX_BYTES ? LINE_MAX_BYTES / 2 : 0; /* what to do stands behind what somebody typed */
+    const size_t n_head = text_escape(slice_make(text.data, half != 0 ? half : text.len), head, sizeof(head));
+    const size_t n_tail = text_escape(slice_make(text.data + text.len - half, half), tail, sizeof(tail));
 
-    if (len > LINE_MAX_BYTES) /* what to do stands at the end, behind what somebody typed */
-        fprintf(stderr, "quorumctl: %s%.*s...%s\n", kind, LINE_MAX_BYTES / 2, line, line + len - LINE_MAX_BYTES / 2);
-    else
-        fprintf(stderr, "quorumctl: %s%s\n", kind, len >= 0 ? line : "out of memory");
+    fprintf(stderr, "quorumctl: %s%.*s%s%.*s\n", kind, (int)n_head, head, half != 0 ? "..." : "", (int)n_tail, tail);
     if (len >= 0)
         free(line);
 }
@@ -41,7 +43,7 @@ void ctl_warn(const char *format, ...)
     va_end(ap);
 }
 
-int ctl_out_flush(struct ctl_out *o)
+int ctl_out_flush_raw(struct ctl_out *o)
 {
     size_t at = 0;
 
@@ -58,6 +60,53 @@ int ctl_out_flush(struct ctl_out *o)
     }
     bytes_reset(&o->buf);
     return 0;
+}
+
+/* Values, differences and the texts of a node may hold anything too. They keep their lines and tabs. */
+static void escape_all(struct ctl_out *o)
+{
+    const struct slice all = bytes_slice(&o->buf);
+    struct bytes shown;
+    size_t from = 0;
+
+    bytes_init(&shown);
+    for (size_t i = 0; i < all.len; i++) {
+        const uint8_t c = all.data[i];
+
+        if (c != '\n' && c != '\t' && (c != '\r' || i + 1 == all.len || all.data[i + 1] != '\n'))
+            continue;
+        text_put_escaped(&shown, slice_make(all.data + from, i - from));
+        bytes_u8(&shown, c);
+        from = i + 1;
+    }
+    text_put_escaped(&shown, slice_make(all.data + from, all.len - from));
+    bytes_fini(&o->buf);
+    o->buf = shown;
+}
+
+int ctl_out_flush(struct ctl_out *o)
+{
+    if (o->terminal && o->buf.len != 0 && bytes_status(&o->buf) == 0)
+        escape_all(o);
+    return ctl_out_flush_raw(o);
+}
+
+void ctl_out_key(struct ctl_out *o, struct slice key)
+{
+    if (o->terminal)
+        text_put_escaped(&o->buf, key);
+    else
+        bytes_append(&o->buf, key);
+}
+
+void ctl_out_key_line(struct ctl_out *o, struct slice key)
+{
+    if (o->hex) {
+        ctl_out_line(o, key);
+        return;
+    }
+    ctl_out_key(o, key);
+    bytes_u8(&o->buf, '\n');
 }
 
 void ctl_out_text(struct ctl_out *o, const char *format, ...)
@@ -164,7 +213,7 @@ void ctl_out_range(struct ctl_out *o, const struct ctl_options *opts, const stru
     }
     for (size_t i = 0; i < r->n_kvs; i++) {
         if (opts == NULL || !opts->value_only)
-            ctl_out_line(o, r->kvs[i].key);
+            ctl_out_key_line(o, r->kvs[i].key);
         if (opts == NULL || !opts->keys_only)
             ctl_out_line(o, r->kvs[i].value);
     }

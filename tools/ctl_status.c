@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/text.h"
 #include "tools/ctl_name.h"
 #include "tools/ctl_status.h"
 
@@ -134,7 +135,7 @@ static void print_json_value(struct ctl_out *o, const json_t *v)
     if (json_is_string(v)) {
         const struct slice s = slice_make(json_string_value(v), json_string_length(v));
 
-        if (ctl_is_shown(s))
+        if (text_is_shown(s))
             bytes_append(&o->buf, s);
         else
             ctl_out_name(o, s);

@@ -35,14 +35,14 @@ static void enter(struct screen *s)
     raw.c_lflag &= ~(tcflag_t)(ICANON | ECHO);
     tcsetattr(STDIN_FILENO, TCSANOW, &raw);
     ctl_out_text(s->out, "\033[?1049h\033[?25l\033[?7l\033[2J");
-    ctl_out_flush(s->out);
+    ctl_out_flush_raw(s->out);
 }
 
 static void leave(struct screen *s)
 {
     tcsetattr(STDIN_FILENO, TCSANOW, &s->usual);
     ctl_out_text(s->out, "\033[?7h\033[?25h\033[?1049l");
-    ctl_out_flush(s->out);
+    ctl_out_flush_raw(s->out);
 }
 
 static void keep_errors(struct screen *s)
@@ -118,14 +118,6 @@ int screen_rows_left(const struct screen *s)
     return s->rows - 1 > s->line ? s->rows - 1 - s->line : 0;
 }
 
-/* One character of a name that a terminal shows and does not obey: no control character, of either set. */
-static size_t length_shown(const uint8_t *p, size_t left)
-{
-    size_t n = utf8_length(p, left);
-
-    return n == 0 || *p < 0x20 || *p == 0x7f || (*p == 0xc2 && p[1] < 0xa0) ? 0 : n;
-}
-
 static void put(struct screen *s, const char *text)
 {
     const uint8_t *p = (const uint8_t *)text;
@@ -133,7 +125,7 @@ static void put(struct screen *s, const char *text)
 
     bytes_append(&s->text, slice_from_str("\033[K"));
     for (int column = 0; left > 0 && column < s->columns; column++) {
-        size_t n = length_shown(p, left);
+        size_t n = text_shown_length(p, left);
 
         bytes_append(&s->text, n != 0 ? slice_make(p, n) : slice_from_str("?"));
         n = n != 0 ? n : 1;
@@ -163,7 +155,7 @@ int screen_show(struct screen *s, const char *bottom)
         screen_line(s, "%s", "");
     put(s, bottom);
     bytes_append(&s->out->buf, bytes_slice(&s->text));
-    return ctl_out_flush(s->out);
+    return ctl_out_flush_raw(s->out);
 }
 
 /* ---- keys ---- */

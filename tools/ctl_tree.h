@@ -83,6 +83,8 @@ void local_remove(const char *dir);
 int local_read(const char *path, size_t max, struct arena *arena, struct slice *ret_value);
 /* Runs a program and waits; its exit status, 128 and more for a signal's, or -1 if it cannot be run. dir NULL: here. */
 int local_run(const char *dir, char *const argv[]);
+/* The same for a program that prints names or content: on a terminal its output gets the escapes of ctl_out_flush(). */
+int local_show(struct ctl_out *out, const char *dir, char *const argv[]);
 
 /* ---- ctl_history.c ---- */
 

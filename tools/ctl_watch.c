@@ -54,10 +54,10 @@ static void print_change(struct tail *t, const struct event *e, const struct kv 
     }
     ctl_out_text(o, deleted ? "DELETE\n" : "PUT\n");
     if (prev != NULL) {
-        ctl_out_line(o, prev->key);
+        ctl_out_key_line(o, prev->key);
         ctl_out_line(o, prev->value);
     }
-    ctl_out_line(o, kv->key);
+    ctl_out_key_line(o, kv->key);
     ctl_out_line(o, kv->value);
 }
 
