@@ -323,7 +323,7 @@ static void logs_go_where_they_should(void **state)
     snprintf(outputs, sizeof(outputs), "%s,,/dev/null", path);
     assert_int_equal(logger_open(&l, outputs, line, sizeof(line)), 0);
     assert_int_equal(l.n_outputs, 2);
-    log_info(&l, "one\ntwo");
+    log_info(&l, "one\ntwo \x1b[2K\xc2\x9b\xc3\xa4");
     l.json = true;
     log_warn(&l, "say \"%s\" \xff \xc3\xa4\n", "hi");
     log_debug(&l, "not this");
@@ -331,14 +331,15 @@ static void logs_go_where_they_should(void **state)
     logger_inherit(&heir);
     unsetenv("QUORUMFS_LOG");
     assert_true(heir.json && heir.n_outputs == 2);
-    log_error(&heir, "three");
+    log_error(&heir, "three\xc2\x9b\xe2\x80\xae");
     n = read(fd, line, sizeof(line) - 1);
     assert_true(n > 0);
     line[n] = '\0';
-    assert_non_null(strstr(line, "Z info  p: one two\n{\"level\":\"warn\",\"ts\":\"2"));
+    assert_non_null(strstr(line, "Z info  p: one two \\x1b[2K\\xc2\\x9b\xc3\xa4\n{\"level\":\"warn\",\"ts\":\"2"));
     assert_non_null(strstr(line, "Z\",\"logger\":\"p\",\"caller\":\"tests/unit/test_base.c:"));
     assert_non_null(strstr(line, "\"msg\":\"say \\u0022hi\\u0022 \\ufffd \xc3\xa4\\u000a\"}\n"));
     assert_non_null(strstr(line, "\"logger\":\"heir\""));
+    assert_non_null(strstr(line, "three\\u009b\\u202e"));
     assert_null(strstr(line, "not this"));
     assert_int_equal(logger_open(&l, "/nowhere/log", line, sizeof(line)), -ENOENT);
     assert_non_null(strstr(line, "/nowhere/log: No such file"));

@@ -187,3 +187,31 @@ func TestAWrongPasswordIsRefusedAtOnce(t *testing.T) {
 		}
 	}
 }
+
+// /proc/PID/fd opens a file again after it has lost its name. The rights of its last key hold there.
+func TestARemovedFileKeepsTheRightsOfItsKey(t *testing.T) {
+	c, ctl, bound := withUsers(t)
+	a, b := c.Nodes[0], c.Nodes[1]
+	shell(t, a.Mount, "mkdir -p drop/sub; for f in own remote replaced sub/below; do echo SECRET >drop/$f; done")
+	ctl(`ctl role grant-permission r write /drop/ --prefix`)
+	cluster.Until(t, "ann may write", func() (bool, string) {
+		out, _ := try(bound(b), "ls")
+		return out == "drop\nlook\nteam\n", out
+	})
+	elsewhere := func(script string) string { return "(cd " + a.Mount + "; " + script + "); cat .quorumfs/revision >/dev/null" }
+	for _, script := range []string{
+		`exec 3>>drop/own; rm drop/own; cat /proc/self/fd/3`,
+		`exec 3>>drop/remote; ` + elsewhere("rm drop/remote") + `; cat /proc/self/fd/3`,
+		`exec 3>>drop/replaced; echo x >drop/new; ` + elsewhere("mv drop/new drop/replaced") + `; cat <>/proc/self/fd/3`,
+		`exec 3>>drop/sub/below; ` + elsewhere("rm -r drop/sub") + `; cat /proc/self/fd/3`,
+		`exec 3<look/f; ` + elsewhere("rm look/f") + `; echo forged >/proc/self/fd/3`,
+	} {
+		if out, err := try(bound(b), "export LC_ALL=C; "+script); err == nil || !strings.Contains(out, "Permission denied") {
+			t.Errorf("%s: %v\n%s", script, err, out)
+		}
+	}
+	script := `exec 3<team/f; rm team/f; cat /proc/self/fd/3; exec 4>team/new; rm team/new; echo 2 >&4; cat /proc/self/fd/4`
+	if got := shell(t, bound(b), script); got != "1\n2\n" {
+		t.Errorf("files that ann may read: %q", got)
+	}
+}
