@@ -65,8 +65,8 @@ static int tell_losses(struct changes *s, struct slice key, const struct tree_it
     char narrowed[64] = "";
 
     if (plan->unsafe)
-        return ctl_fail("%.*s has another owner or set-ID bit than it had, and restoring them requires cluster version 0.4: change "
-                        "them through a mount first", (int)key.len, (const char *)key.data);
+        return ctl_fail("%.*s has another owner or set-ID bit than it had, and restoring them requires cluster version 0.4: "
+                        "change them through a mount first", (int)key.len, (const char *)key.data);
     if ((!plan->unknown && !plan->lost) || s->warnings++ >= WARNINGS_MAX)
         return 0;
     if (plan->mode != to->mode)

@@ -198,7 +198,9 @@ func TestARemovedFileKeepsTheRightsOfItsKey(t *testing.T) {
 		out, _ := try(bound(b), "ls")
 		return out == "drop\nlook\nteam\n", out
 	})
-	elsewhere := func(script string) string { return "(cd " + a.Mount + "; " + script + "); cat .quorumfs/revision >/dev/null" }
+	elsewhere := func(script string) string {
+		return "(cd " + a.Mount + "; " + script + "); cat .quorumfs/revision >/dev/null"
+	}
 	for _, script := range []string{
 		`exec 3>>drop/own; rm drop/own; cat /proc/self/fd/3`,
 		`exec 3>>drop/remote; ` + elsewhere("rm drop/remote") + `; cat /proc/self/fd/3`,
