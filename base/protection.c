@@ -15,7 +15,7 @@ void protection_encode(const struct protection *p, struct bytes *out)
 static bool is_list(struct slice list)
 {
     struct reader r = reader_make(list);
-    struct slice last = {NULL, 0}, name, value;
+    struct slice last = slice_from_str(""), name, value;
 
     while (protection_next_xattr(&r, &name, &value)) {
         if (!protection_covers_xattr(name) || memchr(name.data, 0, name.len) != NULL || slice_cmp(last, name) >= 0)

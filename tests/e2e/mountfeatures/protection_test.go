@@ -56,6 +56,9 @@ def run(uid, script, groups=[]):
 def old(uid, d, groups=[]):
     return run(uid, "cd ../.quorumfs/history/s/%s && ls && cat */*" % d, groups).split()
 os.mkdir("s"); os.chmod("s", 0o1777)
+os.mkdir(LOCAL + "/many") # the log is longer than the mount reads in one turn
+for i in range(1100): put(LOCAL + "/many/%d" % i)
+ctl("apply", LOCAL + "/many", "/many")
 secret = "mkdir -m 700 {0}; echo SECRET >{0}/key; "
 for d, leave, again in (
     ("renamed", "mv renamed away", "mkdir renamed"),
