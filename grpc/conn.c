@@ -4,6 +4,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <netdb.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/socket.h>
@@ -11,6 +12,16 @@
 
 #define PREFACE NGHTTP2_CLIENT_MAGIC
 #define PREFACE_LEN NGHTTP2_CLIENT_MAGIC_LEN
+
+void conn_name(const struct conn *c, char ret_name[CONN_NAME_MAX])
+{
+    struct sockaddr_storage from;
+    int len = sizeof from;
+
+    snprintf(ret_name, CONN_NAME_MAX, c->uv.stream.type != UV_TCP ? "(local socket)" : "(gone)");
+    if (c->uv.stream.type == UV_TCP && uv_tcp_getpeername(&c->uv.tcp, (struct sockaddr *)&from, &len) == 0)
+        getnameinfo((struct sockaddr *)&from, (socklen_t)len, ret_name, CONN_NAME_MAX, NULL, 0, NI_NUMERICHOST);
+}
 
 /* ---- work budget ---- */
 
@@ -98,6 +109,12 @@ static void on_closed(uv_handle_t *handle)
     server_check_stopped(s);
 }
 
+static void set_write_bytes(struct conn *c, size_t bytes)
+{
+    conn_hold(c, GRPC_BUDGET_OUTPUT, (ssize_t)bytes - (ssize_t)c->write_bytes);
+    c->write_bytes = bytes;
+}
+
 /* Ends all but the socket. */
 static void let_go(struct conn *c)
 {
@@ -109,6 +126,8 @@ static void let_go(struct conn *c)
     c->h2 = NULL;
     if (c->tls != NULL)
         conn_tls_close(c);
+    set_write_bytes(c, 0);
+    conn_hold(c, GRPC_BUDGET_CONNECTIONS, -1);
     list_remove(&c->link);
     list_remove(&c->dirty_link);
     list_remove(&c->throttled_link);
@@ -153,6 +172,7 @@ static void on_written(uv_write_t *write, int status)
     c->writing = false;
     free(c->write_buf);
     c->write_buf = NULL;
+    set_write_bytes(c, 0);
     if (c->closing)
         return;
     if (status < 0) {
@@ -191,6 +211,8 @@ int conn_write(struct conn *c, const uint8_t *data, size_t len)
     if (n < 0)
         return n;
     c->writing = true;
+    set_write_bytes(c, buf.len);
+    pace_restart(&c->read, c->server);
     return 0;
 }
 
@@ -234,7 +256,7 @@ void conn_flush(struct conn *c)
         rc = bytes_status(&c->out);
         if (rc == 0 && c->out.len > 0)
             rc = write_some(c, c->out.data, c->out.len);
-        bytes_reset(&c->out);
+        bytes_fini(&c->out); /* An idle connection keeps no buffer. */
     }
     if (rc < 0) {
         conn_close(c);
@@ -296,8 +318,8 @@ void conn_receive(struct conn *c, const uint8_t *data, size_t len)
         }
         if (rc >= 0 && c->kind == CONN_HTTP1)
             http1_receive(c);
-        if (rc >= 0 && c->kind == CONN_HTTP1 && c->in.len > CONN_HEADERS_MAX_BYTES) {
-            conn_close(c); /* it goes on while it owes us the patience for an answer */
+        if (rc >= 0 && c->kind == CONN_HTTP1 && (c->in.len > CONN_HEADERS_MAX_BYTES || c->out.len > CONN_WRITE_ROOM)) {
+            conn_close(c); /* The client sends on, and neither waits for its answer nor reads its WebSocket's pongs. */
             return;
         }
     } else {
@@ -393,7 +415,7 @@ static void turn_away(struct grpc_server *s, struct listener *l)
 /* With its handle, not yet connected to anything; NULL without memory or place. */
 static struct conn *conn_new(struct grpc_server *s, unsigned security, bool is_unix)
 {
-    struct conn *c = s->counters.conns_open < SERVER_CONNS_MAX ? calloc(1, sizeof *c) : NULL;
+    struct conn *c = server_may_accept(s) ? calloc(1, sizeof *c) : NULL;
 
     if (c == NULL)
         return NULL;
@@ -402,10 +424,14 @@ static struct conn *conn_new(struct grpc_server *s, unsigned security, bool is_u
     list_init(&c->calls);
     list_init(&c->dirty_link);
     list_init(&c->throttled_link);
+    list_init(&c->waiting);
+    list_init(&c->waiting_link);
+    conn_hold(c, GRPC_BUDGET_CONNECTIONS, 1);
+    c->opened_tick = s->tick;
     bytes_init(&c->in);
     bytes_init(&c->out);
     bytes_init(&c->tls_out);
-    c->opened_ms = c->last_request_ms = c->work_ms = c->heard_ms = uv_now(s->loop);
+    c->last_request_ms = c->work_ms = c->heard_ms = uv_now(s->loop);
     c->work = CONN_WORK_BURST;
     init_handle(s, is_unix, &c->uv.stream);
     c->uv.stream.data = c;

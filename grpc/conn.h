@@ -25,6 +25,20 @@
 
 enum conn_kind { CONN_SNIFF, CONN_H2, CONN_HTTP1 };
 
+/* When STALL_STEP_BYTES had moved last, in the server's ticks, and the bytes since then. */
+struct pace {
+    uint64_t tick;
+    size_t bytes;
+};
+
+/* What budget.c remembers of a budget that is at its limit. */
+struct pressure {
+    bool searched;   /* in this turn */
+    size_t heaviest; /* what the search found that one connection holds; SIZE_MAX: a stalled one holds some */
+    size_t asker;    /* what the lightest connection holds that overdrew the budget in this turn; SIZE_MAX: none did */
+    uint64_t none_stalled_tick, exhausted_tick, told_refused_tick, told_shed_tick;
+};
+
 struct grpc_server {
     uv_loop_t *loop;
     struct grpc_config config;
@@ -34,7 +48,11 @@ struct grpc_server {
     nghttp2_option *h2_option;
     struct list conns, dirty, throttled, drained; /* drained: calls */
     struct list lingering; /* connections that wait for their clients' end */
+    struct list waiting;   /* connections with calls that wait for room */
     struct list listeners;
+    size_t reserved; /* by all calls */
+    uint64_t tick; /* It rises once a second while the loop runs. */
+    struct pressure pressure[GRPC_BUDGETS];
     struct deadlines deadlines;
     uv_timer_t timer, throttle_timer, sweep_timer, stop_timer;
     uv_prepare_t prepare;
@@ -89,8 +107,13 @@ struct conn {
     size_t n_calls;
     nghttp2_session *h2;
     uint32_t stream_limit; /* announced last */
-    uint64_t opened_ms, last_request_ms;
-    size_t input_bytes, output_bytes; /* held by its calls */
+    uint64_t last_request_ms;
+    size_t output_bytes; /* unread, of its calls */
+    size_t held[GRPC_BUDGETS];
+    struct list waiting, waiting_link; /* its calls that wait for room; the server's list */
+    struct pace read;                  /* of the answers, by the client */
+    uint64_t opened_tick;
+    bool asked; /* The headers of a request have arrived. */
     /* work budget */
     int64_t work;
     uint64_t work_ms;
@@ -103,6 +126,7 @@ struct conn {
     /* writing */
     uv_write_t write;
     uint8_t *write_buf;
+    size_t write_bytes; /* of write_buf */
     uint8_t *pull_at; /* within h2_pull(): where the next frame goes, and */
     size_t pull_room; /* the bytes that are left there */
     bool writing, read_paused, closing, close_after_flush, goaway;
@@ -132,6 +156,11 @@ struct grpc_call {
     struct grpc_out *out_first, **out_last;
     size_t out_offset, out_bytes; /* offset within the first */
     size_t drained_mark;
+    size_t held[GRPC_BUDGETS];
+    size_t reserved, wanted;  /* of GRPC_BUDGET_OUTPUT; wanted 0: it only waits for grpc_has_room() */
+    struct list waiting_link; /* conn's waiting */
+    uint64_t waiting_tick;
+    struct pace heard, read; /* of its incomplete request; of its unread answers */
     struct deadline deadline;
     struct metadata *metadata;
     uint64_t timeout_ms;
@@ -160,12 +189,40 @@ struct grpc_call {
 #define CONN_READ_BYTES (64 * 1024)
 #define CONN_WRITE_ROOM (WRITE_GATHER_BYTES + 128 * 1024)
 
+#define CONN_NAME_MAX 80
+
+static inline bool call_asks_once(const struct grpc_call *call)
+{
+    return call->method->method->kind == GRPC_UNARY || call->method->method->asks_once;
+}
+
+/* budget.c */
+void budgets_init(struct grpc_server *s);
+void budgets_turn(struct grpc_server *s); /* Sheds connections and serves calls that wait. From an outermost frame alone. */
+void budgets_tick(struct grpc_server *s);
+bool server_may_accept(struct grpc_server *s); /* It may close another connection. */
+bool conn_may_take(struct conn *c, unsigned budget, size_t amount);
+void conn_refused(struct conn *c, unsigned budget); /* Counts and logs a refusal. */
+bool conn_ignores_answers(const struct conn *c);    /* It holds its share of unread answers, and reads nothing. */
+void conn_expire_calls(struct conn *c);             /* those that stay incomplete, or have waited too long for room */
+/* These change the accounts without asking. */
+void conn_hold(struct conn *c, unsigned budget, ssize_t delta);
+void call_hold(struct grpc_call *call, unsigned budget, ssize_t delta);
+void call_hold_out(struct grpc_call *call, struct grpc_out *out, bool queued);
+void call_release(struct grpc_call *call); /* what it holds until it is finished */
+void call_wait_for_room(struct grpc_call *call, size_t bytes);
+bool call_incomplete(const struct grpc_call *call);
+void pace_restart(struct pace *p, const struct grpc_server *s);
+void pace_note(struct pace *p, const struct grpc_server *s, size_t bytes);
+
 /* server.c */
+void server_wake(struct grpc_server *s); /* The loop takes another turn before it sleeps. */
 void server_check_stopped(struct grpc_server *s);
 void server_arm_timer(struct grpc_server *s);
 
 /* conn.c */
 void conn_accept(struct listener *l);
+void conn_name(const struct conn *c, char ret_name[CONN_NAME_MAX]); /* the client's address, for the log */
 void conn_mark_dirty(struct conn *c);
 void conn_flush(struct conn *c);
 void conn_close(struct conn *c);
@@ -210,6 +267,9 @@ void call_header(struct grpc_call *call, struct slice name, struct slice value);
 void call_begin(struct grpc_call *call, bool half_closed);
 void call_data(struct grpc_call *call, struct slice data);
 void call_half_close(struct grpc_call *call);
+void call_heard(struct grpc_call *call, size_t bytes); /* before these bytes of its request are taken */
+/* Accounts for what it holds of an incomplete message, and refuses the call if that has grown past the budget. */
+void call_account_input(struct grpc_call *call);
 /* Copies out what is queued; sets *ret_done when all has gone and the call is finished. */
 size_t call_read(struct grpc_call *call, uint8_t *buf, size_t len, bool *ret_done);
 void server_run_drained(struct grpc_server *s);

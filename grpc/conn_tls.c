@@ -2,15 +2,12 @@
 #include "grpc/conn.h"
 
 #include <errno.h>
-#include <netdb.h>
 #include <stdio.h>
 
 static void say_failed(struct conn *c, const char *why)
 {
     struct grpc_server *s = c->server;
-    struct sockaddr_storage from;
-    int len = sizeof from;
-    char host[64] = "(gone)", others[64] = "";
+    char host[CONN_NAME_MAX], others[64] = "";
     uint64_t untold;
 
     s->counters.tls_failed++;
@@ -18,10 +15,7 @@ static void say_failed(struct conn *c, const char *why)
         return;
     if (untold != 0)
         snprintf(others, sizeof others, " (and %llu others before)", (unsigned long long)untold);
-    if (c->uv.stream.type != UV_TCP)
-        snprintf(host, sizeof host, "(local socket)");
-    else if (uv_tcp_getpeername(&c->uv.tcp, (struct sockaddr *)&from, &len) == 0)
-        getnameinfo((struct sockaddr *)&from, (socklen_t)len, host, sizeof host, NULL, 0, NI_NUMERICHOST);
+    conn_name(c, host);
     log_warn(s->config.log, "connection from client %s failed: %s%s", host, why, others);
 }
 

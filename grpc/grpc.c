@@ -14,8 +14,7 @@ struct body *body_new(size_t len)
 
     if (b == NULL)
         return NULL;
-    b->refs = 1;
-    b->len = (uint32_t)len;
+    *b = (struct body){.refs = 1, .len = (uint32_t)len};
     return b;
 }
 
@@ -67,12 +66,29 @@ static void account_output(struct grpc_call *call, ssize_t delta)
     call->conn->server->counters.output_bytes = (size_t)((ssize_t)call->conn->server->counters.output_bytes + delta);
 }
 
-static void account_input(struct grpc_call *call, size_t before)
+void call_account_input(struct grpc_call *call)
 {
-    ssize_t delta = (ssize_t)grpc_frames_held(&call->frames) - (ssize_t)before;
+    ssize_t delta = (ssize_t)(grpc_frames_held(&call->frames) + call->form_held) - (ssize_t)call->held[GRPC_BUDGET_INPUT];
+    bool refused = delta > 0 && !call->finished && !conn_may_take(call->conn, GRPC_BUDGET_INPUT, (size_t)delta);
 
-    call->conn->input_bytes = (size_t)((ssize_t)call->conn->input_bytes + delta);
-    call->conn->server->counters.input_bytes = (size_t)((ssize_t)call->conn->server->counters.input_bytes + delta);
+    call_hold(call, GRPC_BUDGET_INPUT, delta);
+    call->conn->server->counters.input_bytes += (size_t)delta;
+    if (refused)
+        grpc_finish_status(call, STATUS_TOO_MANY_REQUESTS);
+}
+
+static void drop_input(struct grpc_call *call)
+{
+    grpc_frames_fini(&call->frames);
+    call_account_input(call);
+}
+
+void call_heard(struct grpc_call *call, size_t bytes)
+{
+    if (call_incomplete(call))
+        pace_note(&call->heard, call->conn->server, bytes);
+    else
+        pace_restart(&call->heard, call->conn->server);
 }
 
 /* Drops queued messages; the one that is partly out stays. */
@@ -97,6 +113,7 @@ static void drop_output(struct grpc_call *call, bool all)
         struct grpc_out *next = out->next;
 
         account_output(call, -(ssize_t)out->total);
+        call_hold_out(call, out, false);
         grpc_out_free(out);
         out = next;
     }
@@ -106,7 +123,7 @@ static void drop_output(struct grpc_call *call, bool all)
 
 struct grpc_call *call_new(struct conn *c, int32_t stream_id)
 {
-    struct grpc_call *call = calloc(1, sizeof *call);
+    struct grpc_call *call = conn_may_take(c, GRPC_BUDGET_CALLS, 1) ? calloc(1, sizeof *call) : NULL;
 
     if (call == NULL)
         return NULL;
@@ -114,6 +131,9 @@ struct grpc_call *call_new(struct conn *c, int32_t stream_id)
     call->stream_id = stream_id;
     call->out_last = &call->out_first;
     list_init(&call->drained_link);
+    list_init(&call->waiting_link);
+    call_hold(call, GRPC_BUDGET_CALLS, 1);
+    pace_restart(&call->heard, c->server);
     list_push_back(&c->calls, &call->link);
     c->n_calls++;
     c->server->counters.calls_open++;
@@ -176,21 +196,20 @@ static void end_call(struct grpc_call *call)
             call->method->method->end(call);
     }
     call->state = NULL;
+    call_release(call);
 }
 
 void call_free(struct grpc_call *call)
 {
-    size_t held = grpc_frames_held(&call->frames);
-
     if (!call->finished)
         count_end(call, GRPC_CANCELED);
     call->finished = true;
     end_call(call);
     drop_output(call, true);
-    grpc_frames_fini(&call->frames);
-    account_input(call, held);
     deadlines_remove(&call->conn->server->deadlines, &call->deadline);
     http_close(call);
+    drop_input(call);
+    grpc_give_back(call, GRPC_BUDGET_CALLS, SIZE_MAX);
     list_remove(&call->drained_link);
     list_remove(&call->link);
     call->conn->n_calls--;
@@ -365,6 +384,8 @@ static void finish_unknown(struct grpc_call *call)
 void call_begin(struct grpc_call *call, bool half_closed)
 {
     call->remote_closed = half_closed;
+    call->conn->asked = true;
+    call_hold(call, GRPC_BUDGET_CALLS, (ssize_t)(call->headers_bytes / 1024));
     if (!call->is_grpc)
         http_begin(call, half_closed);
     else if ((call->conn->security & HTTP_ALONE) != 0)
@@ -417,23 +438,29 @@ void call_start(struct grpc_call *call, bool half_closed)
         call_half_close(call);
 }
 
+static void refuse_answer(struct grpc_call *call)
+{
+    conn_refused(call->conn, GRPC_BUDGET_OUTPUT);
+    grpc_finish_status(call, STATUS_TOO_MANY_REQUESTS);
+}
+
 static int take_message(struct grpc_call *call, struct slice message)
 {
     const struct grpc_method *m = call->method->method;
 
     call->method->sums.messages_received++;
-    if (m->kind == GRPC_UNARY) {
-        if (call->got_message) {
-            grpc_finish(call, GRPC_INTERNAL, "a unary call must have exactly one message");
-            return 1;
-        }
-        call->got_message = true;
-        if (!grpc_output_allowed(call)) {
-            grpc_finish_status(call, STATUS_TOO_MANY_REQUESTS);
-            return 1;
-        }
+    pace_restart(&call->heard, call->conn->server);
+    if (m->kind == GRPC_UNARY && call->got_message) {
+        grpc_finish(call, GRPC_INTERNAL, "a unary call must have exactly one message");
+        return 1;
     }
-    m->message(call, message);
+    call->got_message = true;
+    if (m->kind == GRPC_UNARY && conn_ignores_answers(call->conn))
+        refuse_answer(call);
+    else if (call_asks_once(call) && !grpc_take(call, GRPC_BUDGET_REQUESTS, message.len))
+        grpc_finish_status(call, STATUS_TOO_MANY_REQUESTS);
+    else
+        m->message(call, message);
     return call->finished ? 1 : 0;
 }
 
@@ -480,7 +507,6 @@ static int on_message(void *ctx, struct slice message, bool compressed)
 
 void call_data(struct grpc_call *call, struct slice data)
 {
-    size_t held = grpc_frames_held(&call->frames);
     char text[128];
     int rc;
 
@@ -490,12 +516,10 @@ void call_data(struct grpc_call *call, struct slice data)
     }
     if (call->finished || call->method == NULL || !call->begun)
         return;
+    call_heard(call, data.len);
     rc = grpc_frames_feed(&call->frames, data, call->conn->server->config.message_bytes, on_message, call);
-    account_input(call, held);
     if (call->finished || rc == 0) {
-        if (!call->finished && (call->conn->input_bytes > CONN_INPUT_MAX_BYTES ||
-                                call->conn->server->counters.input_bytes > SERVER_INPUT_MAX_BYTES))
-            grpc_finish_status(call, STATUS_TOO_MANY_REQUESTS);
+        call_account_input(call);
     } else if (rc == -EMSGSIZE) {
         snprintf(text, sizeof text, "grpc: received message larger than max (%zu vs. %u)", call->frames.length,
                  (unsigned)call->conn->server->config.message_bytes);
@@ -505,11 +529,8 @@ void call_data(struct grpc_call *call, struct slice data)
     } else if (rc < 0) {
         grpc_finish(call, GRPC_INTERNAL, "grpc: malformed message prefix");
     }
-    if (call->finished) {
-        held = grpc_frames_held(&call->frames);
-        grpc_frames_fini(&call->frames);
-        account_input(call, held);
-    }
+    if (call->finished)
+        drop_input(call);
 }
 
 void call_half_close(struct grpc_call *call)
@@ -543,6 +564,11 @@ static void begin_answer(struct grpc_call *call)
 
 static void queue_out(struct grpc_call *call, struct grpc_out *out)
 {
+    if (call->out_bytes == 0)
+        pace_restart(&call->read, call->conn->server);
+    if (call->conn->output_bytes == 0 && !call->conn->writing)
+        pace_restart(&call->conn->read, call->conn->server);
+    call_hold_out(call, out, true);
     *call->out_last = out;
     call->out_last = &out->next;
     account_output(call, (ssize_t)out->total);
@@ -667,8 +693,11 @@ size_t call_read(struct grpc_call *call, uint8_t *buf, size_t len, bool *ret_don
         if (call->out_first == NULL)
             call->out_last = &call->out_first;
         call->out_offset = 0;
+        call_hold_out(call, out, false);
         grpc_out_free(out);
     }
+    pace_note(&call->read, call->conn->server, n);
+    pace_note(&call->conn->read, call->conn->server, n);
     if (call->want_drained && call->out_bytes <= call->drained_mark) {
         call->want_drained = false;
         list_remove(&call->drained_link);
@@ -684,8 +713,12 @@ void server_run_drained(struct grpc_server *s)
         struct grpc_call *call = LIST_ITEM(s->drained.next, struct grpc_call, drained_link);
 
         list_remove(&call->drained_link);
-        if (!call->finished && call->method != NULL && call->method->method->drained != NULL)
+        if (call->finished || call->method == NULL || call->method->method->drained == NULL)
+            continue;
+        if (grpc_has_room(call))
             call->method->method->drained(call);
+        else
+            call_wait_for_room(call, 0);
     }
 }
 
@@ -774,10 +807,4 @@ bool grpc_finished(const struct grpc_call *call)
 bool grpc_by_http(const struct grpc_call *call)
 {
     return call->is_http;
-}
-
-bool grpc_output_allowed(const struct grpc_call *call)
-{
-    return call->conn->output_bytes < CONN_OUTPUT_MAX_BYTES &&
-           call->conn->server->counters.output_bytes < SERVER_OUTPUT_MAX_BYTES;
 }

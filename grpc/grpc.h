@@ -22,6 +22,7 @@
 #include "base/slice.h"
 #include "base/status.h"
 #include "base/deadlines.h"
+#include "grpc/budget.h"
 
 #include <uv.h>
 
@@ -41,7 +42,7 @@ struct grpc_method {
     void (*start)(struct grpc_call *call);
     void (*message)(struct grpc_call *call, struct slice message);
     void (*half_close)(struct grpc_call *call);
-    void (*drained)(struct grpc_call *call); /* after grpc_send() filled it past the mark: below half of it again */
+    void (*drained)(struct grpc_call *call); /* after grpc_want_drained(), or a grpc_reserve() that had to wait */
     void (*end)(struct grpc_call *call);
 };
 
@@ -50,6 +51,7 @@ struct grpc_method {
 struct body {
     uint32_t refs;
     uint32_t len;
+    uint32_t queued; /* how many of the references are in queues of calls */
     uint8_t data[];
 };
 
@@ -100,7 +102,7 @@ void *grpc_state(const struct grpc_call *call);
 void *grpc_app(const struct grpc_call *call);
 /* Unread output of this call. */
 size_t grpc_queued(const struct grpc_call *call);
-/* Calls drained() once the unread output is at most mark_bytes. */
+/* Calls drained() once the unread output is at most mark_bytes and grpc_has_room() holds. */
 void grpc_want_drained(struct grpc_call *call, size_t mark_bytes);
 /* From now on its outcome is not known before it is answered: a deadline that passes first ends it as etcd ends a change then,
  * with Unavailable. clientv3 calls again what DEADLINE_EXCEEDED or CANCELLED ended before its own deadline by its own clock. */
@@ -115,8 +117,6 @@ bool grpc_common_name(const struct grpc_call *call, char *out, size_t size);
  * each. -ENOMEM, -E2BIG. */
 #define GRPC_METADATA_MAX 12
 int grpc_add_metadata(struct grpc_call *call, bool at_end, const char *name, struct slice value);
-/* True if further unary answers of size_hint may be queued on this call's connection. */
-bool grpc_output_allowed(const struct grpc_call *call);
 /* It came by plain HTTP, through config.form. */
 bool grpc_by_http(const struct grpc_call *call);
 bool grpc_finished(const struct grpc_call *call);
@@ -209,6 +209,8 @@ struct grpc_config {
     struct tls_context *tls; /* for what listens with GRPC_TLS; outlives the server; may be NULL */
     /* 0: the default of limits.h */
     uint64_t keepalive_min_ms, keepalive_interval_ms, keepalive_timeout_ms;
+    uint64_t incomplete_seconds;
+    struct grpc_budget budgets[GRPC_BUDGETS]; /* The server's own budgets have names and defaults already. */
 };
 
 struct grpc_method_counts {
@@ -228,6 +230,8 @@ struct grpc_counters {
     uint64_t conns_tls, tls_failed, conns_silent, messages_decompressed; /* silent: gave no answer to a ping */
     uint64_t bytes_in, bytes_out;
     size_t input_bytes, output_bytes; /* held now */
+    uint64_t requests_incomplete, conns_mute; /* ended at their deadlines; mute: never made a request */
+    struct grpc_budget_counters budgets[GRPC_BUDGETS];
 };
 
 int grpc_server_new(uv_loop_t *loop, const struct grpc_config *config, struct grpc_server **ret_server);
@@ -251,6 +255,7 @@ void grpc_server_adopt(struct grpc_server *s, int take_fd, unsigned security, bo
 void grpc_server_stop(struct grpc_server *s, void (*done)(void *app));
 void grpc_server_free(struct grpc_server *s); /* after done() and the loop's last turn */
 unsigned grpc_class_ms(size_t class); /* of 0 to GRPC_CLASSES - 1 */
+const char *grpc_budget_name(const struct grpc_server *s, unsigned budget); /* Any thread may call it. NULL: it is not used. */
 const struct grpc_counters *grpc_server_counters(const struct grpc_server *s);
 const struct grpc_method_counts *grpc_server_methods(const struct grpc_server *s, size_t *ret_count);
 

@@ -51,13 +51,12 @@ void h2_lower_streams(struct conn *c)
 static int on_begin_headers(nghttp2_session *session, const nghttp2_frame *frame, void *user)
 {
     struct conn *c = user;
-    struct grpc_server *s = c->server;
     struct grpc_call *call;
 
     if (frame->hd.type != NGHTTP2_HEADERS || frame->headers.cat != NGHTTP2_HCAT_REQUEST)
         return 0;
     conn_charge(c, 1);
-    call = s->counters.calls_open < SERVER_STREAMS_MAX ? call_new(c, frame->hd.stream_id) : NULL;
+    call = call_new(c, frame->hd.stream_id);
     if (call == NULL)
         return err_from_h2(nghttp2_submit_rst_stream(session, NGHTTP2_FLAG_NONE, frame->hd.stream_id,
                                                      NGHTTP2_REFUSED_STREAM)) == 0

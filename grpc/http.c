@@ -127,25 +127,13 @@ bool http_socket(struct grpc_call *call, const char *accept, const char *protoco
 
 /* ---- the request's body ---- */
 
-static void account_held(struct grpc_call *call, size_t held)
-{
-    struct grpc_counters *all = &call->conn->server->counters;
-
-    call->conn->input_bytes += held - call->form_held;
-    all->input_bytes += held - call->form_held;
-    call->form_held = held;
-}
-
 void http_receive(struct grpc_call *call, struct slice data, bool end)
 {
-    struct conn *c = call->conn;
-
     if (call->form == NULL || call->finished)
         return;
-    account_held(call, c->server->config.form->receive(call->form, data, end));
-    if (!call->finished && !end &&
-        (c->input_bytes > CONN_INPUT_MAX_BYTES || c->server->counters.input_bytes > SERVER_INPUT_MAX_BYTES))
-        grpc_finish_status(call, STATUS_TOO_MANY_REQUESTS);
+    call_heard(call, data.len);
+    call->form_held = call->conn->server->config.form->receive(call->form, data, end);
+    call_account_input(call);
 }
 
 bool http_message(struct grpc_call *call, struct slice message)
@@ -155,10 +143,9 @@ bool http_message(struct grpc_call *call, struct slice message)
 
 void http_close(struct grpc_call *call)
 {
-    if (call->form != NULL) {
-        account_held(call, 0);
+    if (call->form != NULL)
         call->conn->server->config.form->close(call->form);
-    }
+    call->form_held = 0;
     call->form = NULL;
     page_gone(call->page);
     call->page = NULL;
@@ -210,12 +197,20 @@ void http_finish(struct grpc_call *call, enum grpc_code code, const char *text)
 
 void http_answer(struct grpc_call *call, const struct http_reply *reply)
 {
+    struct slice body = bytes_slice(&reply->body);
+
     call->status = reply->status;
     call->content_type = reply->content_type;
     for (const struct http_field *f = reply->fields; f != NULL && f->name != NULL; f++)
         grpc_add_metadata(call, false, f->name, slice_from_str(f->value));
     call->finished = true;
-    if (bytes_status(&reply->body) < 0)
+    if (bytes_status(&reply->body) < 0) {
         call->status = 503;
-    call_queue_raw(call, bytes_status(&reply->body) == 0 ? bytes_slice(&reply->body) : slice_make(NULL, 0));
+        body.len = 0;
+    } else if (body.len > ANSWER_SMALL_BYTES && !grpc_output_allowed(call)) {
+        conn_refused(call->conn, GRPC_BUDGET_OUTPUT);
+        call->status = 429;
+        body.len = 0;
+    }
+    call_queue_raw(call, body);
 }

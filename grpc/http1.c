@@ -245,7 +245,7 @@ static ssize_t take_head(struct conn *c, struct slice in)
     take_line(&in, &line);
     if (line.len == 0)
         return (ssize_t)(whole.len - in.len); /* before a request */
-    h->call = c->server->counters.calls_open < SERVER_STREAMS_MAX ? call_new(c, 0) : NULL;
+    h->call = call_new(c, 0);
     if (h->call == NULL)
         return -503;
     status = take_request_line(c, h->call, line);
@@ -408,7 +408,8 @@ static void put_head(struct conn *c, struct grpc_call *call)
     char text[160];
 
     call->head_sent = true;
-    h->chunked = !call->finished && !h->old && h->socket == NULL;
+    /* Clients such as Patroni read the answer of a stream only in chunks, even if the stream has ended at once. */
+    h->chunked = (!call->finished || (call->begun && call->method->method->kind == GRPC_STREAM)) && !h->old && h->socket == NULL;
     if (!call->finished && h->old)
         h->keep = false; /* its end is that of the connection */
     snprintf(text, sizeof text, "HTTP/1.1 %d %s\r\n", h->socket != NULL ? 101 : call->status,

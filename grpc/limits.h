@@ -8,14 +8,25 @@
 /* One gRPC message from a client. Over it: ResourceExhausted, with gRPC's own text. */
 #define GRPC_MESSAGE_MAX_BYTES (2u * 1024 * 1024)
 
-/* Messages that have come in part, of one connection and of all: the call that passes it is refused. */
+/* Budgets: budget.h says what happens at a connection's share and at the limit of all. Messages that have come in part: */
 #define CONN_INPUT_MAX_BYTES (32u * 1024 * 1024)
 #define SERVER_INPUT_MAX_BYTES (256u * 1024 * 1024)
 
-/* Answers waiting for their client to read them. A connection, or the program, beyond it: further unary requests are
- * refused ("too many requests"), so that what was accepted can drain. */
-#define CONN_OUTPUT_MAX_BYTES (64u * 1024 * 1024)
+/* Requests of calls that are not finished (--max-open-request-bytes). A connection's share is half. */
+#define SERVER_REQUESTS_MAX_BYTES (256u * 1024 * 1024)
+
+/* Answers that are reserved or wait for their client to read them (--max-unread-bytes). Further answers wait for room. */
 #define SERVER_OUTPUT_MAX_BYTES (512u * 1024 * 1024)
+#define OUTPUT_SHARES 8                   /* A connection's share is this part of the limit. */
+#define ANSWER_SMALL_BYTES (16u * 1024)   /* An answer up to this size needs no room. */
+#define ANSWER_PATIENCE_SECONDS 10        /* After so long a wait for room, a client that reads slowly may be shed. */
+#define ANSWER_WAIT_SECONDS 60            /* After so long a wait for room, the call ends with "too many requests". */
+
+#define LIGHT_SHARES 64 /* A connection that holds at most this part of a budget is light. */
+#define STALL_STEP_BYTES (16u * 1024)
+#define STALL_SECONDS 2
+#define BUDGET_EXHAUSTED_SECONDS 5 /* A budget is reported as used up for so long after its limit was reached. */
+#define REQUEST_INCOMPLETE_SECONDS 30 /* A request of which no STALL_STEP_BYTES arrive for so long is ended. */
 
 /* Against rapid reset and floods: each new stream, reset, ping, setting, window update and empty piece
  * of data costs one unit; a connection without
@@ -31,12 +42,12 @@
  * falls again: nghttp2 keeps as many closed streams as are announced, 250 bytes each. */
 #define CONN_STREAMS_MAX 10000
 #define CONN_STREAMS_MIN 100
-#define SERVER_STREAMS_MAX 200000 /* of all: further ones are refused (REFUSED_STREAM) */
-#define SERVER_CONNS_MAX 10000    /* further ones are closed at once */
+#define SERVER_STREAMS_MAX 200000 /* of all, a budget: a call that has no room gets REFUSED_STREAM */
+#define SERVER_CONNS_MAX 10000    /* A new one replaces an idle or stalled one, or else is closed at once. */
 #define CONN_HEADERS_MAX_BYTES 16384 /* names and values of one request's headers: 431 or RST */
 #define CONN_CONTROL_QUEUE_MAX 1000  /* nghttp2's frames waiting while the socket is full: then we stop reading */
 
-#define CONN_HANDSHAKE_TIMEOUT_MS 10000 /* to the whole preface, or a whole HTTP/1.1 request */
+#define CONN_HANDSHAKE_TIMEOUT_MS 10000 /* to the headers of the first request */
 #define HTTP1_IDLE_TIMEOUT_MS 60000
 
 /* etcd's defaults. A client's pings: at most one in KEEPALIVE_MIN_MS, two strikes are free; ours: after so long a silence,

@@ -162,6 +162,11 @@ static void on_again(uv_idle_t *idle)
     uv_idle_stop(idle);
 }
 
+void server_wake(struct grpc_server *s)
+{
+    uv_idle_start(&s->again, on_again);
+}
+
 void grpc_server_send(struct grpc_server *s)
 {
     struct list now;
@@ -182,8 +187,9 @@ void grpc_server_send(struct grpc_server *s)
         list_remove(&c->dirty_link);
         conn_flush(c);
     }
+    budgets_turn(s);
     if (!list_empty(&s->dirty) || !list_empty(&s->drained))
-        uv_idle_start(&s->again, on_again);
+        server_wake(s);
 }
 
 /* Before the loop sleeps: everything that this turn has queued goes out, once per connection. */
@@ -192,18 +198,30 @@ static void on_prepare(uv_prepare_t *prepare)
     grpc_server_send(prepare->data);
 }
 
-/* Once a second: connections that never said what they want, idle HTTP/1.1, limits that are no longer in use. */
+/* A client of HTTP/2 is told first, so that it knows that a request which is just on its way was not taken. */
+static void end_mute(struct conn *c)
+{
+    c->server->counters.conns_mute += !c->goaway;
+    if (c->kind == CONN_H2 && !c->goaway)
+        h2_goaway(c, NGHTTP2_NO_ERROR, "no request");
+    else
+        conn_close(c);
+}
+
+/* Once a second: connections that never said what they want, idle HTTP/1.1, calls that stand, limits that are not in use. */
 static void on_sweep(uv_timer_t *timer)
 {
     struct grpc_server *s = timer->data;
     uint64_t now = uv_now(s->loop);
 
+    budgets_tick(s);
     LIST_FOREACH_SAFE(it, &s->conns)
     {
         struct conn *c = LIST_ITEM(it, struct conn, link);
 
-        if (c->kind == CONN_SNIFF && now - c->opened_ms > CONN_HANDSHAKE_TIMEOUT_MS)
-            conn_close(c);
+        conn_expire_calls(c);
+        if (!c->asked && s->tick - c->opened_tick > CONN_HANDSHAKE_TIMEOUT_MS / 1000)
+            end_mute(c);
         else if (c->kind == CONN_HTTP1 && http1_idle(c, now))
             conn_close(c);
         else if (c->kind == CONN_H2) {
@@ -238,6 +256,9 @@ int grpc_server_new(uv_loop_t *loop, const struct grpc_config *config, struct gr
     s->config = *config;
     if (s->config.message_bytes == 0)
         s->config.message_bytes = GRPC_MESSAGE_MAX_BYTES;
+    if (s->config.incomplete_seconds == 0)
+        s->config.incomplete_seconds = REQUEST_INCOMPLETE_SECONDS;
+    budgets_init(s);
     list_init(&s->conns);
     list_init(&s->dirty);
     list_init(&s->throttled);

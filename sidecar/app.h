@@ -12,6 +12,7 @@
 #include "grpc/grpc.h"
 #include "proto/command.h"
 #include "proto/etcd.h"
+#include "sidecar/budgets.h"
 #include "sidecar/limits.h"
 #include "sidecar/node_line.h"
 
@@ -60,6 +61,7 @@ struct app {
     unsigned snapshots;                       /* being written or sent */
     struct list keepalive_streams;
     size_t beats;                             /* requests of LeaseKeepAlive that are not answered */
+    size_t beats_sent;                        /* those of them that were sent to the node */
     struct health_counters health;
     unsigned pages_waiting; /* for the node */
     uint64_t leader_changes, last_leader;

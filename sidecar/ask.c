@@ -97,13 +97,13 @@ bool ask_propose(struct ask *a, uint16_t kind, struct slice body, client_answer_
         grpc_finish_status(a->call, STATUS_TOO_LARGE);
         return false;
     }
-    if (app->pending_bytes + body.len > SERVER_PENDING_MAX_BYTES) {
-        grpc_finish_status(a->call, STATUS_TOO_MANY_REQUESTS);
-        return false;
-    }
     status = auth_identify(a->call, &id);
     if (status != STATUS_OK) {
         (a->refuse != NULL ? a->refuse : grpc_finish_status)(a->call, status);
+        return false;
+    }
+    if (!grpc_take(a->call, BUDGET_PROPOSALS, body.len > PENDING_MIN_BYTES ? body.len : PENDING_MIN_BYTES)) {
+        grpc_finish_status(a->call, STATUS_TOO_MANY_REQUESTS);
         return false;
     }
     ticket = client_propose_raw(node_line_client(app->line), kind, auth_id_caller(&id), body, 0,
@@ -134,6 +134,14 @@ void ask_propose_and_answer(struct grpc_call *call, uint16_t kind, struct slice 
         return;
     grpc_changes(call);
     ask_propose(a, kind, body, on_proposed);
+}
+
+bool ask_has_no_room(struct grpc_call *call)
+{
+    if (grpc_output_allowed(call))
+        return false;
+    grpc_finish_status(call, STATUS_TOO_MANY_REQUESTS);
+    return true;
 }
 
 void answer_unary(struct app *app, struct grpc_call *call, int64_t revision, uint64_t term, struct slice body)

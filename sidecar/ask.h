@@ -27,6 +27,8 @@ bool ask_waits(struct ask *a, int64_t ticket);
 /* A callback's first line: the request has ended. */
 static inline void ask_done(struct ask *a)
 {
+    if (a->pending_bytes > 0)
+        grpc_give_back(a->call, BUDGET_PROPOSALS, SIZE_MAX);
     a->app->pending_bytes -= a->pending_bytes;
     a->pending_bytes = 0;
     a->ticket = 0;
@@ -45,6 +47,8 @@ void ask_propose_and_answer(struct grpc_call *call, uint16_t kind, struct slice 
 bool ask_refused(struct grpc_call *call);
 /* The same for calls that a learner answers too. */
 bool ask_refused_even_of_learners(struct grpc_call *call);
+/* For reads whose answer can be long and is built at once. True: the connection has too much unread, and the call has ended. */
+bool ask_has_no_room(struct grpc_call *call);
 /* A request's bytes are no such message. */
 void ask_malformed(struct grpc_call *call);
 void ask_no_memory(struct grpc_call *call);

@@ -15,7 +15,7 @@
 struct login {
     struct ask ask;
     struct password_job *job;
-    struct bytes request;
+    struct bytes request;        /* no more of it than is compared */
     struct slice name, password; /* in it */
     uint64_t stamp;              /* of the user whose hash was compared */
     uv_timer_t *secret_timer;    /* NULL unless the login has waited for the cluster's secret */
@@ -98,6 +98,7 @@ static void on_compared(void *arg, int matches, struct slice hash);
 
 static void compare(struct login *l, const struct auth_user *user, bool nobody)
 {
+    struct auth_user asked = *user;
     bool full;
 
     if (user->no_password && !nobody) {
@@ -105,7 +106,8 @@ static void compare(struct login *l, const struct auth_user *user, bool nobody)
         return;
     }
     l->stamp = user->stamp;
-    l->job = passwords_compare(auth_passwords(l->ask.app->auth), l->password, user, nobody, on_compared, l, &full);
+    asked.name = l->name; /* It waits for its turn in the same way whether the user exists or not. */
+    l->job = passwords_compare(auth_passwords(l->ask.app->auth), l->password, &asked, nobody, on_compared, l, &full);
     if (l->job == NULL && full)
         grpc_finish_status(l->ask.call, STATUS_TOO_MANY_REQUESTS);
     else if (l->job == NULL)
@@ -168,6 +170,20 @@ static void on_barrier(void *arg, uint16_t status, uint64_t epoch, int64_t revis
         go_on(l, false);
 }
 
+/* A name keeps one byte more than any user's, so that a long one stays unknown. */
+static void keep_request(struct login *l)
+{
+    l->name.len = l->name.len <= AUTH_NAME_MAX_BYTES ? l->name.len : AUTH_NAME_MAX_BYTES + 1;
+    l->password.len = l->password.len < AUTH_PASSWORD_MAX_BYTES ? l->password.len : AUTH_PASSWORD_MAX_BYTES;
+    bytes_append(&l->request, l->name);
+    bytes_append(&l->request, l->password);
+    if (l->request.data != NULL) {
+        l->name.data = l->request.data;
+        l->password.data = l->request.data + l->name.len;
+    }
+    grpc_give_back(l->ask.call, GRPC_BUDGET_REQUESTS, SIZE_MAX);
+}
+
 static void login_message(struct grpc_call *call, struct slice message)
 {
     struct node_line *line = app_of(call)->line;
@@ -177,18 +193,20 @@ static void login_message(struct grpc_call *call, struct slice message)
 
     if (l == NULL)
         return;
-    bytes_append(&l->request, message);
-    r = reader_make(bytes_slice(&l->request));
+    r = reader_make(message);
     while (wire_next(&r, &f)) {
         if (f.number == 1)
             wire_get_bytes(&r, &f, &l->name);
         else if (f.number == 2)
             wire_get_bytes(&r, &f, &l->password);
     }
+    keep_request(l);
     if (bytes_status(&l->request) < 0)
         ask_no_memory(call);
     else if (reader_status(&r) < 0)
         ask_malformed(call);
+    else if (!grpc_take(call, BUDGET_LOGINS, 1))
+        grpc_finish_status(call, STATUS_TOO_MANY_REQUESTS);
     else
         ask_waits(&l->ask, client_barrier(node_line_client(line), node_line_deadline_ms(line), on_barrier, l));
 }

@@ -2,6 +2,8 @@
  *
  * One comparison takes some ten milliseconds of a processor, and clients authenticate before each stream that they open. So:
  *   - at most AUTH_WORKERS_MAX are under way in a loop; the others wait, so that there is time for everything else,
+ *   - user names take turns: a comparison belongs to the round behind the last one of its name, and rounds run in order,
+ *   - every second turn goes to the newest name that has nothing else waiting, so that many names do not hold up one,
  *   - those who ask the same while it waits or runs share one answer,
  *   - what was right is remembered as a keyed hash over user, stamp and password: whatever changes of a user changes his stamp.
  * A question about a user who is not there is compared too, with the hash of one who is, and the answer is no. Users may have
@@ -43,6 +45,8 @@ struct work {
     struct passwords *passwords;
     uv_work_t uv;
     bool running, compares, nobody;
+    bool alone;          /* No other work of its name was there when it came. */
+    uint64_t name, round; /* name: a keyed hash; 0 for a new password */
     uint8_t mark[MARK_BYTES]; /* of a comparison */
     uint8_t password[AUTH_PASSWORD_MAX_BYTES + 1]; /* one more, to be too long */
     size_t password_len;
@@ -57,6 +61,8 @@ struct passwords {
     struct list works, answered;
     size_t n_jobs;
     unsigned running, workers;
+    uint64_t round; /* of the last work that was started in order */
+    bool newest_next;
     uv_idle_t idle; /* active while there are answers to give */
     uint64_t uses;
     uint64_t cost_revision; /* of the users, as of which */
@@ -181,16 +187,34 @@ static void work_done(uv_work_t *uv, int status)
     start_works(p);
 }
 
-static void start_works(struct passwords *p)
+/* NULL: none waits. */
+static struct work *next_work(struct passwords *p)
 {
-    LIST_FOREACH_SAFE(it, &p->works)
+    struct work *in_order = NULL, *newest = NULL;
+
+    LIST_FOREACH(it, &p->works)
     {
         struct work *w = LIST_ITEM(it, struct work, link);
 
-        if (p->running >= p->workers)
-            return;
-        if (w->running)
-            continue;
+        if (!w->running && (in_order == NULL || w->round < in_order->round))
+            in_order = w;
+        if (!w->running && w->alone)
+            newest = w;
+    }
+    if (in_order == NULL)
+        return NULL;
+    p->newest_next = !p->newest_next;
+    if (!p->newest_next && newest != NULL)
+        return newest;
+    p->round = in_order->round;
+    return in_order;
+}
+
+static void start_works(struct passwords *p)
+{
+    struct work *w;
+
+    while (p->running < p->workers && (w = next_work(p)) != NULL) {
         w->running = true;
         p->running++;
         w->uv.data = w;
@@ -251,13 +275,24 @@ static struct password_job *new_job(struct passwords *p, password_fn fn, void *a
     return j;
 }
 
-static struct work *new_work(struct passwords *p, struct slice password)
+static struct work *new_work(struct passwords *p, uint64_t name, struct slice password)
 {
     struct work *w = calloc(1, sizeof *w);
 
     if (w == NULL)
         return NULL;
     w->passwords = p;
+    w->name = name;
+    w->round = p->round + 1;
+    w->alone = true;
+    LIST_FOREACH(it, &p->works)
+    {
+        const struct work *other = LIST_ITEM(it, struct work, link);
+
+        w->alone = w->alone && other->name != name;
+        if (other->name == name && other->round >= w->round)
+            w->round = other->round + 1;
+    }
     list_init(&w->jobs);
     w->password_len = password.len < sizeof w->password ? password.len : sizeof w->password;
     if (w->password_len > 0)
@@ -283,7 +318,7 @@ struct password_job *passwords_hash(struct passwords *p, struct slice password, 
                                     bool *ret_full)
 {
     struct password_job *j = new_job(p, fn, arg, ret_full);
-    struct work *w = j != NULL ? new_work(p, password) : NULL;
+    struct work *w = j != NULL ? new_work(p, 0, password) : NULL;
 
     if (w != NULL)
         w->cost = cost;
@@ -318,13 +353,14 @@ struct password_job *passwords_compare(struct passwords *p, struct slice passwor
                                        password_fn fn, void *arg, bool *ret_full)
 {
     struct password_job *j = new_job(p, fn, arg, ret_full);
-    uint8_t mark[MARK_BYTES];
+    const struct auth_user only_name = {.name = user->name};
+    uint8_t mark[MARK_BYTES], name[MARK_BYTES];
     struct known *known;
     struct work *w;
 
     if (j == NULL)
         return NULL;
-    if (!make_mark(p, user, nobody, password, mark))
+    if (!make_mark(p, user, nobody, password, mark) || !make_mark(p, &only_name, false, slice_make(NULL, 0), name))
         return join(j, NULL);
     known = find_known(p, mark);
     if (known != NULL) {
@@ -335,7 +371,7 @@ struct password_job *passwords_compare(struct passwords *p, struct slice passwor
         return j;
     }
     w = find_work(p, mark);
-    if (w == NULL && (w = new_work(p, password)) != NULL) {
+    if (w == NULL && (w = new_work(p, get_le64(name), password)) != NULL) {
         w->compares = true;
         w->nobody = nobody;
         w->cost = p->cost;

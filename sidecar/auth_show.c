@@ -139,6 +139,8 @@ static void answer(struct show *s, struct store_read *r)
     struct arena arena;
     struct bytes body;
 
+    if (ask_has_no_room(s->ask.call))
+        return;
     arena_init(&arena);
     bytes_init(&body);
     s->tell(s, r, &arena, &body);

@@ -165,6 +165,7 @@ static void resign_message(struct grpc_call *call, struct slice message)
 
 struct observer {
     struct ask ask;
+    bool awaits_room; /* for its next answer */
     struct bytes prefix;
     bool stream;
     /* of Observe */
@@ -271,6 +272,13 @@ static void look(struct observer *o)
     }
     if (o->watches != NULL && watch_rights_end_if_denied(o->watches, r))
         return;
+    if (!o->stream && ask_has_no_room(o->ask.call))
+        return;
+    o->awaits_room = !grpc_has_room(o->ask.call);
+    if (o->awaits_room) {
+        grpc_want_drained(o->ask.call, SIZE_MAX);
+        return;
+    }
     arena_init(&arena);
     bytes_init(&field);
     rc = queue_first(r, prefix, &arena, &kv, &found);
@@ -391,6 +399,8 @@ static void observe_drained(struct grpc_call *call)
 {
     struct observer *o = grpc_state(call);
 
+    if (o != NULL && o->awaits_room)
+        wake(o);
     if (o != NULL && o->watches != NULL)
         feed_stream_drained(o->watches->feed, o->watches);
 }

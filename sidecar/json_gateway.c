@@ -172,7 +172,7 @@ static size_t take_some(struct json_call *j, struct slice in)
     } else if (j->scan.whole && j->route->stream_in) {
         j->scan = (struct json_scan){0};
         deliver(j, bytes_slice(&j->in));
-        bytes_reset(&j->in);
+        bytes_fini(&j->in);
     }
     return (size_t)n;
 }

@@ -31,6 +31,8 @@ static void beat_free(struct beat *b)
     b->stream->n--;
     b->stream->n_sent -= b->sent;
     b->stream->app->beats--;
+    b->stream->app->beats_sent -= b->sent;
+    grpc_give_back(b->stream->call, BUDGET_BEATS, 1);
     list_remove(&b->link);
     free(b);
 }
@@ -59,7 +61,10 @@ static bool send_answer(struct keepalive_stream *s, const struct beat *b)
     return out != NULL;
 }
 
-/* Sends the answers that are there, in order. The call may have ended afterwards. */
+/* Asks the node for as many as may be under way. False: the call has ended. */
+static bool send_requests(struct keepalive_stream *s);
+
+/* Sends the answers that are there, in order, and then the requests that waited for them. The call may end. */
 static void send_answers(struct keepalive_stream *s)
 {
     struct grpc_call *call = s->call;
@@ -67,8 +72,10 @@ static void send_answers(struct keepalive_stream *s)
     while (!list_empty(&s->beats)) {
         struct beat *b = LIST_ITEM(s->beats.next, struct beat, link);
 
-        if (!b->done)
+        if (!b->done) {
+            send_requests(s);
             return;
+        }
         if (grpc_queued(call) > STREAM_CONTROL_MAX_BYTES) {
             grpc_finish_status(call, STATUS_TOO_MANY_REQUESTS);
             return;
@@ -83,9 +90,6 @@ static void send_answers(struct keepalive_stream *s)
         grpc_finish(call, GRPC_OK, NULL);
 }
 
-/* Asks the node for as many as may be under way. False: the call has ended. */
-static bool send_requests(struct keepalive_stream *s);
-
 static void on_kept_alive(void *arg, uint16_t status, int64_t ttl_s)
 {
     struct beat *b = arg;
@@ -96,7 +100,7 @@ static void on_kept_alive(void *arg, uint16_t status, int64_t ttl_s)
     b->ttl_s = status == STATUS_OK ? ttl_s : 0; /* 0: it is gone */
     if (status != STATUS_OK && status != STATUS_LEASE_NOT_FOUND)
         grpc_finish_status(s->call, status);
-    else if (send_requests(s))
+    else
         send_answers(s);
 }
 
@@ -104,7 +108,7 @@ static bool send_requests(struct keepalive_stream *s)
 {
     struct node_line *line = s->app->line;
 
-    while (s->next != &s->beats && s->n_sent < LEASE_STREAM_UNDER_WAY) {
+    while (s->next != &s->beats && s->n_sent < (s->app->beats_sent < SERVER_BEATS_UNDER_WAY ? LEASE_STREAM_UNDER_WAY : 1)) {
         struct beat *b = LIST_ITEM(s->next, struct beat, link);
         int64_t ticket = client_keepalive(node_line_client(line), b->id, node_line_deadline_ms(line), on_kept_alive, b);
 
@@ -115,6 +119,7 @@ static bool send_requests(struct keepalive_stream *s)
         b->ticket = ticket;
         b->sent = true;
         s->n_sent++;
+        s->app->beats_sent++;
         s->next = s->next->next;
         node_line_touch(line);
     }
@@ -181,7 +186,7 @@ static void keepalive_message(struct grpc_call *call, struct slice message)
         grpc_finish_status(call, STATUS_TIMEOUT);
         return;
     }
-    if (s->n >= LEASE_STREAM_QUEUE_MAX || s->app->beats >= SERVER_BEATS_MAX) {
+    if (s->n >= LEASE_STREAM_QUEUE_MAX || !grpc_take(call, BUDGET_BEATS, 1)) {
         grpc_finish_status(call, STATUS_TOO_MANY_REQUESTS);
         return;
     }

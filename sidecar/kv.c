@@ -17,7 +17,7 @@ struct kv_call {
     struct grpc_call *call; /* NULL: it has ended, and a worker still holds this */
     struct app *app;
     int64_t ticket;
-    size_t pending_bytes;
+    size_t answer_bytes; /* the longest answer that the next attempt may build */
     uint8_t *request; /* of a Range that waits: the bytes that op points into */
     struct op_range op;
     struct auth_id id; /* who asks */
@@ -64,11 +64,11 @@ static void kv_end(struct grpc_call *call)
         return;
     if (k->ticket > 0 && node_line_client(k->app->line) != NULL)
         client_cancel(node_line_client(k->app->line), k->ticket);
-    k->app->pending_bytes -= k->pending_bytes;
-    k->pending_bytes = 0;
     k->call = NULL;
     range_stream_end(k->stream);
-    if (!k->working)
+    if (k->working)
+        uv_cancel((uv_req_t *)&k->work); /* range_worked() comes in either case. */
+    else
         kv_free(k);
 }
 
@@ -109,7 +109,7 @@ static void delete_message(struct grpc_call *call, struct slice message)
 /* ---- Range ---- */
 
 /* Reads and encodes, if the caller may read that in this very snapshot: the answer with its header, in one body. Any thread. */
-static void read_range(struct kv_call *k, struct store_read *r)
+static void read_range(struct kv_call *k, struct store_read *r, size_t max_bytes)
 {
     const struct auth_caller caller = auth_id_caller(&k->id);
     struct range_result result;
@@ -122,7 +122,7 @@ static void read_range(struct kv_call *k, struct store_read *r)
     k->error = store_auth_range(r, &caller, AUTH_READ, k->op.key, k->op.range_end, &k->status);
     if (k->error < 0 || k->status != STATUS_OK)
         goto done;
-    k->error = store_range(r, &k->op, &arena, range_stream_possible(&k->op) ? RANGE_WHOLE_BYTES : 0, &result, &k->status);
+    k->error = store_range(r, &k->op, &arena, max_bytes, &result, &k->status);
     if (k->error < 0 || k->status != STATUS_OK)
         goto done;
     k->header.revision = store_read_revision(r);
@@ -141,6 +141,8 @@ done:
     arena_fini(&arena);
 }
 
+static void run_range(struct kv_call *k);
+
 static void send_range(struct kv_call *k)
 {
     struct grpc_call *call = k->call;
@@ -154,6 +156,9 @@ static void send_range(struct kv_call *k)
     } else if (k->status == STATUS_TOO_LARGE && range_stream_possible(&k->op)) {
         if (range_stream_start(k->app, call, &k->op, RANGE_IN_PIECES, &k->stream) < 0)
             ask_no_memory(call);
+    } else if (k->status == STATUS_TOO_LARGE && k->answer_bytes < RANGE_ANSWER_MAX_BYTES) {
+        k->answer_bytes *= ANSWER_GROWTH; /* One long value cannot be sent in pieces. */
+        run_range(k);
     } else if (k->status != STATUS_OK) {
         grpc_finish_status(call, k->status);
     } else if ((out = grpc_out_new(0, 1)) == NULL) {
@@ -176,7 +181,7 @@ static void range_work(uv_work_t *work)
     k->error = store_read_begin(store_lease_store(k->lease), &r);
     if (k->error < 0)
         return;
-    read_range(k, r);
+    read_range(k, r, k->answer_bytes);
     store_read_end(r);
 }
 
@@ -206,6 +211,7 @@ static bool is_short(const struct op_range *op)
 static void run_range(struct kv_call *k)
 {
     uint16_t status = k->in_chunks ? auth_range(k->call, AUTH_READ, k->op.key, k->op.range_end) : auth_identify(k->call, &k->id);
+    bool reserved;
 
     if (status != STATUS_OK) {
         grpc_finish_status(k->call, status);
@@ -217,6 +223,9 @@ static void run_range(struct kv_call *k)
         return;
     }
     k->header = node_line_header(k->app->line, 0);
+    if (k->answer_bytes == 0)
+        k->answer_bytes = k->op.range_end.len != 0 ? RANGE_WHOLE_BYTES : 2 * RANGE_WHOLE_BYTES;
+    reserved = grpc_reserve(k->call, ANSWER_COPIES * k->answer_bytes);
     if (is_short(&k->op)) {
         struct store_read *r = node_line_read(k->app->line);
 
@@ -224,10 +233,13 @@ static void run_range(struct kv_call *k)
             grpc_finish_status(k->call, STATUS_TIMEOUT);
             return;
         }
-        read_range(k, r);
-        send_range(k);
+        read_range(k, r, reserved ? k->answer_bytes : ANSWER_SMALL_BYTES);
+        if (reserved || k->error < 0 || k->status != STATUS_TOO_LARGE) /* A small answer does not wait for room. */
+            send_range(k);
         return;
     }
+    if (!reserved)
+        return;
     k->lease = node_line_lease(k->app->line);
     if (k->lease == NULL) {
         grpc_finish_status(k->call, STATUS_TIMEOUT);
@@ -243,8 +255,10 @@ static void range_drained(struct grpc_call *call)
 {
     struct kv_call *k = grpc_state(call);
 
-    if (k != NULL)
+    if (k != NULL && k->stream != NULL)
         range_stream_drained(k->stream);
+    else if (k != NULL)
+        run_range(k);
 }
 
 static void on_barrier(void *arg, uint16_t status, uint64_t epoch, int64_t revision)

@@ -150,6 +150,8 @@ static void answer_time(struct time_call *t, uint16_t status)
         grpc_finish_status(t->ask.call, may != STATUS_OK ? may : STATUS_TIMEOUT);
         return;
     }
+    if (t->keys && ask_has_no_room(t->ask.call))
+        return;
     if (status == STATUS_LEASE_NOT_FOUND)
         left = (struct time_left){t->id, -1, 0};
     bytes_init(&body);
@@ -263,7 +265,7 @@ static void leases_message(struct grpc_call *call, struct slice message)
     struct auth_id id;
     int rc = 0;
 
-    if (ask_refused(call))
+    if (ask_refused(call) || ask_has_no_room(call))
         return;
     l.status = auth_identify(call, &id);
     l.caller = auth_id_caller(&id);

@@ -30,9 +30,22 @@ _Static_assert(GRPC_MESSAGE_MAX_BYTES == REQUEST_MAX_BYTES + 512 * 1024, "as etc
 #define RANGE_SORT_ROUNDS_MAX 64
 /* What a Txn that only reads answers is held as a whole: past this, ResourceExhausted. */
 #define RANGE_ANSWER_MAX_BYTES (256u * 1024 * 1024)
+/* An answer that is held as a whole is read within a reservation. If it does not fit, it is read again within a larger one. */
+#define ANSWER_GROWTH 4
+#define ANSWER_COPIES 2 /* It is in memory as it was read, and encoded. */
 
-/* Requests under way at the node, in bytes: past it "too many requests". */
-#define SERVER_PENDING_MAX_BYTES (128u * 1024 * 1024)
+/* The budget of changes that are under way at the node. Each counts with a least size, so that the budget and its overdraft stay
+ * below the node's limits for bytes and for proposals, which would refuse every client alike. */
+#define SERVER_PENDING_MAX_BYTES (112u * 1024 * 1024)
+#define CONN_PENDING_MAX_BYTES (96u * 1024 * 1024)
+#define PENDING_MIN_BYTES 4096
+/* A change that also reads reserves room for its answer. If it reads more keys than these, it reserves the longest answer. */
+#define TXN_ESTIMATE_KEYS 1000
+#define TXN_ANSWER_MAX_BYTES (64u * 1024 * 1024)
+
+/* The budget of watches (--max-watch-bytes), of which a connection's share is half. A watch counts with its key and range end. */
+#define SERVER_WATCHES_MAX_BYTES (1024u * 1024 * 1024)
+#define WATCH_BYTES 256
 
 /* A watch stream holds this much unread output; past it its watchers keep only their cursor until it has drained to
  * half. With more than SERVER_WATCH_BUFFER_BYTES held by all streams, a stream counts as full at STREAM_BUFFER_MIN_BYTES.
@@ -48,18 +61,19 @@ _Static_assert(GRPC_MESSAGE_MAX_BYTES == REQUEST_MAX_BYTES + 512 * 1024, "as etc
 #define LOOP_GIFTS_MAX 1024 /* connections handed to a loop that has not taken them yet: then the accepting one serves them */
 #define LOOP_FIGURES_MS 1000 /* for the other loops' counters in /metrics; then those of the last time are taken */
 
-/* Calls of Lock and Campaign that wait for their turn: past it "too many requests". */
-#define SERVER_TURNS_MAX 10000
+/* The budget of calls of Lock and Campaign that wait for their turn. A connection's share is half. */
+#define SERVER_TURNS_MAX 20000
 
 /* Requests of one LeaseKeepAlive: at the node at a time, and all that are not answered; past it the stream ends with "too
  * many requests". */
 #define LEASE_STREAM_UNDER_WAY 1024
 #define LEASE_STREAM_QUEUE_MAX 100000
-#define SERVER_BEATS_MAX 500000 /* of all streams: the same */
+#define SERVER_BEATS_MAX 500000 /* the budget of all streams; a connection's share is half */
+#define SERVER_BEATS_UNDER_WAY 16384 /* Beyond it each stream has one at the node at a time. */
 /* Keys in LeaseTimeToLive's answer, leases in LeaseLeases': past it ResourceExhausted. */
 #define LEASE_KEYS_MAX_BYTES (64u * 1024 * 1024)
 
-/* Snapshots that are sent or written at a time: past it "too many requests". Each holds a piece and its queue. */
+/* The budget of snapshots that are sent or written; a connection's share is half. Each holds a piece and its queue. */
 #define SNAPSHOTS_MAX 8
 #define HASHES_MAX 2 /* calls of Hash and HashKV at a time, in workers: the same */
 #define SNAPSHOT_PIECE_BYTES (256u * 1024)
@@ -76,7 +90,8 @@ _Static_assert(GRPC_MESSAGE_MAX_BYTES == REQUEST_MAX_BYTES + 512 * 1024, "as etc
 
 /* Passwords that are hashed or compared at a time, in workers; others wait, past AUTH_QUEUE_MAX "too many requests". */
 #define AUTH_WORKERS_MAX 2 /* half of libuv's; on fewer than four processors one */
-#define AUTH_QUEUE_MAX 5000
+#define AUTH_QUEUE_MAX 12000
+#define SERVER_LOGINS_MAX 10000 /* the budget of logins that wait; a connection's share is half */
 
 #define COMPACT_LOOK_MS 5                 /* Compact with "physical" looks whether all is removed, */
 #define LARGE_LOOK_MS 60000 /* between two looks for values that are larger than requests may be; the first comes sooner */

@@ -14,8 +14,10 @@
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
+#define OWN_FILES 64 /* descriptors of a loop that are no connections of clients */
 #define EXIT_BROKEN 1
 #define EXIT_UNUSABLE 2 /* a restart mends nothing: docs/supervisor.md */
 
@@ -408,6 +410,14 @@ static void on_tls_report(void *ctx, enum tls_report what, const char *text)
         log_warn(&l->app.log, "%s", text);
 }
 
+static bool wants_tls(const struct url *urls, size_t n)
+{
+    for (size_t i = 0; i < n; i++)
+        if (urls[i].scheme == URL_HTTPS || urls[i].scheme == URL_UNIXS)
+            return true;
+    return false;
+}
+
 static int open_tls(struct loop *l)
 {
     const struct options *o = l->app.loops->options;
@@ -425,18 +435,15 @@ static int open_tls(struct loop *l)
                             .report = on_tls_report,
                             .ctx = l};
     char text[TLS_TEXT_MAX_BYTES];
-    bool wanted = false;
+    const char *flag = wants_tls(o->urls, o->n_urls)                 ? "--listen-client-urls"
+                       : wants_tls(o->http_urls, o->n_http_urls)       ? "--listen-client-http-urls"
+                       : wants_tls(o->metrics_urls, o->n_metrics_urls) ? "--listen-metrics-urls"
+                                                                       : NULL;
 
-    for (size_t i = 0; i < o->n_urls; i++)
-        wanted = wanted || o->urls[i].scheme == URL_HTTPS || o->urls[i].scheme == URL_UNIXS;
-    for (size_t i = 0; i < o->n_http_urls; i++)
-        wanted = wanted || o->http_urls[i].scheme == URL_HTTPS || o->http_urls[i].scheme == URL_UNIXS;
-    for (size_t i = 0; i < o->n_metrics_urls; i++)
-        wanted = wanted || o->metrics_urls[i].scheme == URL_HTTPS || o->metrics_urls[i].scheme == URL_UNIXS;
-    if (!wanted)
+    if (flag == NULL)
         return 0;
     if (o->cert_file == NULL || o->key_file == NULL) {
-        log_error(&l->app.log, "--listen-client-urls: TLS needs --cert-file and --key-file");
+        log_error(&l->app.log, "%s: TLS needs --cert-file and --key-file", flag);
         return -EINVAL;
     }
     if (tls_context_open(&t, &l->tls, text, sizeof text) < 0) {
@@ -465,6 +472,34 @@ static int open_auth(struct app *app, const struct options *o)
     return rc;
 }
 
+/* A connection has to be shed before accept() runs out of descriptors, which would refuse every new client. */
+static size_t connections_max(unsigned loops)
+{
+    struct rlimit files;
+
+    if (getrlimit(RLIMIT_NOFILE, &files) < 0 || files.rlim_cur / loops >= SERVER_CONNS_MAX + OWN_FILES)
+        return SERVER_CONNS_MAX;
+    return files.rlim_cur / loops > 2 * OWN_FILES ? files.rlim_cur / loops - OWN_FILES : OWN_FILES;
+}
+
+static struct grpc_budget in_halves(const char *name, size_t limit)
+{
+    return (struct grpc_budget){.name = name, .limit = limit, .share = limit / 2};
+}
+
+static void set_budgets(const struct options *o, struct grpc_budget *b)
+{
+    b[GRPC_BUDGET_CONNECTIONS].limit = connections_max(o->loops);
+    b[GRPC_BUDGET_REQUESTS] = in_halves(NULL, o->open_request_bytes);
+    b[GRPC_BUDGET_OUTPUT] = (struct grpc_budget){.limit = o->unread_bytes, .share = o->unread_bytes / OUTPUT_SHARES};
+    b[BUDGET_PROPOSALS] = (struct grpc_budget){"proposals", SERVER_PENDING_MAX_BYTES, CONN_PENDING_MAX_BYTES, true};
+    b[BUDGET_WATCHES] = in_halves("watches", o->watch_bytes);
+    b[BUDGET_LOGINS] = in_halves("logins", SERVER_LOGINS_MAX);
+    b[BUDGET_TURNS] = in_halves("lock_waiters", SERVER_TURNS_MAX);
+    b[BUDGET_BEATS] = in_halves("keepalives", SERVER_BEATS_MAX);
+    b[BUDGET_SNAPSHOTS] = in_halves("snapshots", SNAPSHOTS_MAX);
+}
+
 /* 0, or the exit status. */
 static int open_loop(struct loops *all, struct loop *l)
 {
@@ -482,6 +517,7 @@ static int open_loop(struct loops *all, struct loop *l)
                                  .max_streams = o->max_streams,
                                  .message_bytes = o->limits.request_bytes + (GRPC_MESSAGE_MAX_BYTES - REQUEST_MAX_BYTES),
                                  .slow_ms = o->slow_ms,
+                                 .incomplete_seconds = (o->incomplete_ms + 999) / 1000,
                                  .reuse_port = o->reuse_port,
                                  .wants_to_give = wants_to_give,
                                  .give = l == all->loops && all->n > 1 ? give : NULL,
@@ -503,6 +539,7 @@ static int open_loop(struct loops *all, struct loop *l)
     if (open_tls(l) < 0)
         return EXIT_UNUSABLE;
     config.tls = l->tls;
+    set_budgets(o, config.budgets);
     if (uv_loop_init(&l->loop) < 0 || uv_async_init(&l->loop, &l->wake, on_wake) < 0)
         return EXIT_BROKEN;
     uv_timer_init(&l->loop, &l->patience);

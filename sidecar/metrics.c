@@ -167,6 +167,37 @@ static void connections(const struct figures *f, struct bytes *out)
     metrics_single(out, "quorumfs_grpc_pending_bytes", "gauge", "Bytes of requests in progress at the node.", f->pending_bytes);
 }
 
+/* One counter of each budget, `at` bytes into its counters. */
+static void by_budget(const struct app *app, const struct figures *f, struct bytes *out, const char *name, const char *type,
+                      const char *help, size_t at)
+{
+    metrics_family(out, name, type, help);
+    for (unsigned b = 0; b < GRPC_BUDGETS; b++) {
+        uint64_t v;
+
+        memcpy(&v, (const uint8_t *)&f->grpc.budgets[b] + at, sizeof v);
+        page_put(out, "%s{budget=\"%s\"} %llu\n", name, grpc_budget_name(app->grpc, b), (unsigned long long)v);
+    }
+}
+
+static void budgets(const struct app *app, const struct figures *f, struct bytes *out)
+{
+    by_budget(app, f, out, "quorumfs_grpc_budget_used", "gauge", "Bytes or places of a budget that clients hold.",
+              offsetof(struct grpc_budget_counters, used));
+    by_budget(app, f, out, "quorumfs_grpc_budget_limit", "gauge", "The limit of a budget.",
+              offsetof(struct grpc_budget_counters, limit));
+    by_budget(app, f, out, "quorumfs_grpc_budget_exhausted", "gauge", "Threads in which a budget is used up.",
+              offsetof(struct grpc_budget_counters, exhausted));
+    by_budget(app, f, out, "quorumfs_grpc_budget_refused_total", "counter", "Requests that a budget had no room for.",
+              offsetof(struct grpc_budget_counters, refused));
+    by_budget(app, f, out, "quorumfs_grpc_budget_shed_total", "counter", "Connections closed to make room in a budget.",
+              offsetof(struct grpc_budget_counters, shed));
+    metrics_single(out, "quorumfs_grpc_requests_incomplete_total", "counter", "Requests ended because they stayed incomplete.",
+                   f->grpc.requests_incomplete);
+    metrics_single(out, "quorumfs_grpc_connections_mute_total", "counter", "Connections closed because they made no request.",
+                   f->grpc.conns_mute);
+}
+
 /* ---- the node ---- */
 
 static void node(struct app *app, struct slice json, struct bytes *out)
@@ -332,6 +363,7 @@ void metrics_write(struct app *app, const struct figures *f, struct slice json, 
         watches(f, out);
         services(f, out);
         connections(f, out);
+        budgets(app, f, out);
         calls(f, out);
         health(f, out);
     }

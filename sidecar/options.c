@@ -9,6 +9,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+/* The range of the flags for budgets. Half of the least one holds the largest request. */
+#define BUDGET_MIN_BYTES (32u << 20)
+#define BUDGET_MAX_BYTES (1ull << 40)
+
 static const char usage[] =
     "usage: quorumfs-grpc --socket PATH [--listen-client-urls URLS] [options]\n"
     "\n"
@@ -44,6 +48,10 @@ static const char usage[] =
     "  --log-level LEVEL                     debug, info, warn, error; default info\n"
     "  --warning-unary-request-duration D    warn about calls that take longer than this; 0: never; default 300ms\n"
     "  --max-concurrent-streams N            maximum number of concurrent streams per connection; default 10000\n"
+    "  --max-unread-bytes N                  memory for answers that clients have not read; default 536870912\n"
+    "  --max-open-request-bytes N            memory for requests that are being served; default 268435456\n"
+    "  --max-watch-bytes N                   memory for watches; default 1073741824\n"
+    "  --incomplete-request-timeout D        end requests that stay incomplete for this long; default 30s, at least 1s\n"
     "  --watch-progress-notify-interval D    interval of progress notifications to idle watches; default 10m, at least 100ms\n"
     "  --help, --version\n";
 
@@ -58,6 +66,8 @@ static int parse_duration(const char *name, const char *value, uint64_t *ret_ms)
     bool is_notice = strcmp(name, "watch-progress-notify-interval") == 0;
 
     if (duration_parse_ms(value, ret_ms) < 0 || (is_notice && *ret_ms < 100))
+        return -EINVAL;
+    if (*ret_ms < 1000 && strcmp(name, "incomplete-request-timeout") == 0)
         return -EINVAL;
     if (*ret_ms == 0 && strcmp(name, "grpc-keepalive-interval") == 0)
         *ret_ms = UINT64_MAX / 4;
@@ -188,6 +198,7 @@ static int set(struct options *o, const char *name, const char *value, char *tex
                      {"grpc-keepalive-interval", &o->keepalive_interval_ms},
                      {"grpc-keepalive-timeout", &o->keepalive_timeout_ms},
                      {"watch-progress-notify-interval", &o->progress_interval_ms},
+                     {"incomplete-request-timeout", &o->incomplete_ms},
                      {"warning-unary-request-duration", &o->slow_ms}};
     int rc;
 
@@ -217,6 +228,12 @@ static int set(struct options *o, const char *name, const char *value, char *tex
         return set_number(name, value, 1, UINT32_MAX, &o->auth_token_ttl_s, text, text_size);
     if (strcmp(name, "bcrypt-cost") == 0)
         return set_number(name, value, PASSWORD_COST_MIN, PASSWORD_COST_MAX, &o->bcrypt_cost, text, text_size);
+    if (strcmp(name, "max-unread-bytes") == 0)
+        return set_number(name, value, BUDGET_MIN_BYTES, BUDGET_MAX_BYTES, &o->unread_bytes, text, text_size);
+    if (strcmp(name, "max-open-request-bytes") == 0)
+        return set_number(name, value, BUDGET_MIN_BYTES, BUDGET_MAX_BYTES, &o->open_request_bytes, text, text_size);
+    if (strcmp(name, "max-watch-bytes") == 0)
+        return set_number(name, value, BUDGET_MIN_BYTES, BUDGET_MAX_BYTES, &o->watch_bytes, text, text_size);
     if (strcmp(name, "max-request-bytes") == 0)
         return set_limit(name, value, REQUEST_LIMIT_BYTES, &o->limits.request_bytes, text, text_size);
     if (strcmp(name, "max-txn-ops") == 0)
@@ -242,6 +259,8 @@ int options_parse(int argc, char *const *argv, struct options *ret_options, char
 {
     struct options o = {.log_level = LOG_LEVEL_INFO, .progress_interval_ms = WATCH_PROGRESS_INTERVAL_MS, .loops = 1,
                         .limits = {REQUEST_MAX_BYTES, TXN_MAX_OPS}, .slow_ms = CALL_SLOW_MS,
+                        .unread_bytes = SERVER_OUTPUT_MAX_BYTES, .open_request_bytes = SERVER_REQUESTS_MAX_BYTES,
+                        .watch_bytes = SERVER_WATCHES_MAX_BYTES, .incomplete_ms = REQUEST_INCOMPLETE_SECONDS * 1000,
                         .gateway = true, .ui = true};
     int rc = parse_urls(&o, "http://localhost:2379", ret_text, text_size);
 

@@ -36,6 +36,8 @@ struct options {
     size_t n_metrics_urls;
     struct command_limits limits;
     uint64_t slow_ms; /* calls that take longer are told of; 0: none */
+    uint64_t unread_bytes, open_request_bytes, watch_bytes; /* limits of budgets */
+    uint64_t incomplete_ms;
     bool reuse_port;
     const char *tls_min, *tls_max; /* NULL: none given */
     struct url advertised[URL_LIST_MAX], http_urls[URL_LIST_MAX]; /* http_urls: --listen-client-http-urls */

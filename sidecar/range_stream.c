@@ -30,6 +30,7 @@ struct range_stream {
     int64_t left;           /* kvs of the limit; INT64_MAX without one */
     int64_t count;          /* of the whole range */
     uint64_t total, sent;   /* bytes of the message */
+    size_t longest;         /* of the kvs that were measured, or of the chunks that were sent */
     int64_t measured_left;  /* what left is at the begin of the second pass */
     struct bytes first_key;
     bool counts;   /* measuring also counts the range, since it looks at all of it */
@@ -192,6 +193,7 @@ static int on_kv(void *ctx, const struct kv *kv)
         const size_t size = etcd_kv_size(kv);
 
         s->total += head_len(size) + size;
+        s->longest = size > s->longest ? size : s->longest;
         s->stopped = s->left > 0 && (s->left & 63) == 0 && monotonic_ms() - s->started_ms > JOB_MS;
     } else {
         add_kv(s, kv);
@@ -328,6 +330,7 @@ static int on_sorted_kv(void *ctx, const struct kv *kv)
     if (s->cut_first && s->seen == s->measured_left)
         return 1;
     s->seen++;
+    s->longest = size > s->longest ? size : s->longest;
     bytes_reset(&s->key);
     bytes_append(&s->key, kv->key);
     bytes_u8(&s->key, 0);
@@ -537,6 +540,7 @@ static void send_chunk(struct range_stream *s)
         struct grpc_call *call = s->call;
         bool last = s->at_end;
 
+        s->longest = s->piece.len > s->longest ? s->piece.len : s->longest;
         grpc_send_bytes(call, bytes_slice(&head), bytes_slice(&s->piece));
         bytes_reset(&s->piece);
         if (last)
@@ -581,6 +585,10 @@ static void stream_worked(uv_work_t *work, int status)
 
 static void start_job(struct range_stream *s)
 {
+    const size_t piece_bytes = RANGE_PIECE_BYTES + PIECE_SPARE_BYTES + (s->measuring ? 0 : s->longest);
+
+    if (!grpc_reserve(s->call, piece_bytes + (s->sort != NULL ? RANGE_SORT_BYTES : 0)))
+        return; /* range_stream_drained() comes. */
     if (s->read == NULL) {
         s->lease = node_line_lease(s->app->line);
         if (s->lease == NULL) {
@@ -638,6 +646,8 @@ void range_stream_end(struct range_stream *s)
     if (s == NULL)
         return;
     s->call = NULL;
-    if (!s->working)
+    if (s->working)
+        uv_cancel((uv_req_t *)&s->work); /* stream_worked() comes in either case. */
+    else
         stream_free(s);
 }

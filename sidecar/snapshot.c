@@ -153,7 +153,7 @@ static void snapshot_message(struct grpc_call *call, struct slice message)
     }
     if (ask_refused_even_of_learners(call) || auth_refuses_admin(call))
         return;
-    if (app->snapshots >= SNAPSHOTS_MAX) {
+    if (!grpc_take(call, BUDGET_SNAPSHOTS, 1)) {
         grpc_finish_status(call, STATUS_TOO_MANY_REQUESTS);
         return;
     }

@@ -30,6 +30,7 @@ static void end(struct turn *t)
     watch_stream_free(t->watches);
     t->watches = NULL;
     t->app->turns--;
+    grpc_give_back(t->call, BUDGET_TURNS, 1);
 }
 
 static void finish(struct turn *t, uint16_t status)
@@ -105,7 +106,7 @@ void turn_wait(struct turn *t, struct grpc_call *call, struct slice prefix, int6
 
     *t = (struct turn){.app = app, .call = call, .prefix = prefix, .revision = revision, .done = done};
     list_init(&t->link);
-    if (app->turns >= SERVER_TURNS_MAX || (t->watches = watch_stream_below(call, prefix, &turn_sink, t)) == NULL) {
+    if (!grpc_take(call, BUDGET_TURNS, 1) || (t->watches = watch_stream_below(call, prefix, &turn_sink, t)) == NULL) {
         done(t, STATUS_TOO_MANY_REQUESTS);
         return;
     }

@@ -33,12 +33,58 @@ bool txn_is_read_only(const struct txn *txn, bool *ret_serializable)
            ops_only_read(txn->failure, txn->n_failure, ret_serializable);
 }
 
+/* What the ranges of both branches would return at the newest revision. No value is read. */
+struct estimate {
+    struct store_read *read;
+    size_t bytes, keys;
+    int64_t left; /* of the limit of the range that is being read */
+};
+
+static int estimate_kv(void *ctx, const struct kv *kv)
+{
+    struct estimate *e = ctx;
+
+    e->bytes += etcd_kv_size(kv);
+    return ++e->keys > TXN_ESTIMATE_KEYS || --e->left == 0;
+}
+
+static void estimate_ops(struct estimate *e, const struct op *ops, size_t n)
+{
+    for (size_t i = 0; i < n && e->keys <= TXN_ESTIMATE_KEYS; i++) {
+        if (ops[i].kind == OP_TXN) {
+            estimate_ops(e, ops[i].txn->success, ops[i].txn->n_success);
+            estimate_ops(e, ops[i].txn->failure, ops[i].txn->n_failure);
+        } else if (ops[i].kind == OP_RANGE && !ops[i].range.count_only) {
+            const struct op_range plain = {.key = ops[i].range.key, .range_end = ops[i].range.range_end};
+            uint16_t status;
+            int64_t count;
+
+            e->left = ops[i].range.limit > 0 ? ops[i].range.limit : INT64_MAX;
+            if (store_range_lengths(e->read, &plain, estimate_kv, e, &count, &status) < 0)
+                e->keys = SIZE_MAX;
+        }
+    }
+}
+
+static size_t estimate_answer(struct app *app, const struct txn *txn)
+{
+    struct estimate e = {.read = node_line_read(app->line)};
+
+    if (e.read != NULL) {
+        estimate_ops(&e, txn->success, txn->n_success);
+        estimate_ops(&e, txn->failure, txn->n_failure);
+    }
+    return e.keys <= TXN_ESTIMATE_KEYS && e.bytes < TXN_ANSWER_MAX_BYTES ? e.bytes : TXN_ANSWER_MAX_BYTES;
+}
+
 /* ---- the call ---- */
 
 struct txn_call {
     struct ask ask; /* call NULL: ended while a worker has it */
     struct bytes request;
-    struct auth_id id; /* who asks */
+    bool changes;
+    size_t answer_bytes; /* the longest answer that it reserves room for */
+    struct auth_id id;   /* who asks */
     uv_work_t work;
     bool working;
     struct store_lease *lease;
@@ -77,7 +123,7 @@ static void txn_work(uv_work_t *work)
         t->rc = store_auth_txn(r, &caller, &txn, &t->status);
     }
     if (t->rc == 0 && t->status == STATUS_OK)
-        t->rc = store_txn_read(r, &txn, &arena, RANGE_ANSWER_MAX_BYTES, &result, &t->status);
+        t->rc = store_txn_read(r, &txn, &arena, t->answer_bytes, &result, &t->status);
     if (t->rc == 0 && t->status == STATUS_OK) {
         etcd_txn_response_encode(&result, t->revision, &t->body);
         t->rc = bytes_status(&t->body);
@@ -85,6 +131,8 @@ static void txn_work(uv_work_t *work)
     arena_fini(&arena);
     store_read_end(r);
 }
+
+static void run(struct txn_call *t);
 
 static void txn_worked(uv_work_t *work, int status)
 {
@@ -102,6 +150,9 @@ static void txn_worked(uv_work_t *work, int status)
     } else if (t->rc < 0) {
         log_error(&app->log, "txn: %s", strerror(-t->rc));
         grpc_finish(call, GRPC_INTERNAL, "quorumfs: reading the store failed");
+    } else if (t->status == STATUS_TOO_LARGE && t->answer_bytes < RANGE_ANSWER_MAX_BYTES) {
+        t->answer_bytes *= ANSWER_GROWTH;
+        run(t);
     } else if (t->status == STATUS_TOO_LARGE) {
         grpc_finish(call, GRPC_RESOURCE_EXHAUSTED, "quorumfs: answer is too large, use a limit");
     } else if (t->status != STATUS_OK) {
@@ -119,6 +170,8 @@ static void run(struct txn_call *t)
         grpc_finish_status(t->ask.call, status);
         return;
     }
+    if (!grpc_reserve(t->ask.call, ANSWER_COPIES * t->answer_bytes))
+        return;
     t->lease = node_line_lease(t->ask.app->line);
     if (t->lease == NULL) {
         grpc_finish_status(t->ask.call, STATUS_TIMEOUT);
@@ -154,6 +207,37 @@ static void on_proposed(void *arg, const struct client_answer *answer)
         answer_unary(t->ask.app, t->ask.call, answer->revision, answer->term, answer->body);
 }
 
+static void propose(struct txn_call *t, struct slice request)
+{
+    grpc_changes(t->ask.call);
+    ask_propose(&t->ask, COMMAND_TXN, request, on_proposed);
+}
+
+/* The node builds the answer of a change, so the room for it is reserved by an estimate. */
+static void start_change(struct txn_call *t, const struct txn *txn, struct slice message)
+{
+    t->changes = true;
+    t->answer_bytes = estimate_answer(t->ask.app, txn);
+    if (t->answer_bytes <= ANSWER_SMALL_BYTES || grpc_reserve(t->ask.call, t->answer_bytes)) {
+        propose(t, message);
+        return;
+    }
+    bytes_append(&t->request, message);
+    if (bytes_status(&t->request) < 0)
+        ask_no_memory(t->ask.call);
+}
+
+/* The room for the answer is there. */
+static void txn_drained(struct grpc_call *call)
+{
+    struct txn_call *t = grpc_state(call);
+
+    if (!t->changes)
+        run(t);
+    else if (!ask_refused(call))
+        propose(t, bytes_slice(&t->request));
+}
+
 static void start(struct grpc_call *call, const struct txn *txn, struct slice message)
 {
     struct txn_call *t = ask_begin(call, sizeof *t);
@@ -164,10 +248,10 @@ static void start(struct grpc_call *call, const struct txn *txn, struct slice me
         return;
     line = t->ask.app->line;
     if (!txn_is_read_only(txn, &serializable)) {
-        grpc_changes(call);
-        ask_propose(&t->ask, COMMAND_TXN, message, on_proposed);
+        start_change(t, txn, message);
         return;
     }
+    t->answer_bytes = RANGE_WHOLE_BYTES;
     bytes_append(&t->request, message);
     if (bytes_status(&t->request) < 0)
         ask_no_memory(call);
@@ -209,9 +293,11 @@ static void txn_end(struct grpc_call *call)
         return;
     ask_cancel(&t->ask);
     t->ask.call = NULL;
-    if (!t->working)
+    if (t->working)
+        uv_cancel((uv_req_t *)&t->work); /* txn_worked() comes in either case. */
+    else
         txn_free(t);
 }
 
 const struct grpc_method kv_txn = {
-    .path = "/etcdserverpb.KV/Txn", .kind = GRPC_UNARY, .message = txn_message, .end = txn_end};
+    .path = "/etcdserverpb.KV/Txn", .kind = GRPC_UNARY, .message = txn_message, .drained = txn_drained, .end = txn_end};

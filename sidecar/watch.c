@@ -135,10 +135,17 @@ static void ids_remove(struct watch_stream *s, struct watch *w)
         ids_resize(s, s->ids_cap / 4); /* keeps the larger one without memory */
 }
 
+/* What a watch takes of the budget, although equal watches share their key. */
+static size_t cost(struct slice key, struct slice end)
+{
+    return WATCH_BYTES + key.len + (end.len > 1 ? end.len : 0);
+}
+
 static void remove_watch(struct watch *w)
 {
     struct watch_stream *s = w->stream;
 
+    grpc_give_back(s->call, BUDGET_WATCHES, cost(w->group->key, w->group->end));
     ids_remove(s, w);
     s->n_progress_notify -= w->progress_notify;
     feed_remove(s->feed, w);
@@ -227,6 +234,8 @@ static const char *check_create(struct watch_stream *s, const struct create *c)
 
     if (c->end.len != 0 && !to_infinity && slice_cmp(c->key, c->end) >= 0)
         return "mvcc: watcher range is empty";
+    if (c->key.len > KEY_MAX_BYTES + 1 || c->end.len > KEY_MAX_BYTES + 1) /* One more byte names what follows a key. */
+        return status_text(STATUS_TOO_LARGE);
     if (c->id != 0 && watch_find(s, c->id) != NULL)
         return "mvcc: duplicate watch ID provided on the WatchStream";
     if (c->start < 0)
@@ -314,6 +323,8 @@ static void create_watch(struct watch_stream *s, struct create *c)
     if (!is_permitted(s, revision, c))
         return;
     wrong = check_create(s, c);
+    if (wrong == NULL && !grpc_take(s->call, BUDGET_WATCHES, cost(c->key, c->end)))
+        wrong = status_text(STATUS_TOO_MANY_REQUESTS);
     if (wrong != NULL) {
         refuse_create(s, revision, wrong);
         return;
@@ -420,6 +431,7 @@ void watch_stream_clear(struct watch_stream *s)
     for (size_t i = 0; i < s->ids_cap; i++)
         if (s->ids[i] != NULL)
             feed_remove(s->feed, s->ids[i]);
+    grpc_give_back(s->call, BUDGET_WATCHES, SIZE_MAX);
     free(s->ids);
     s->ids = NULL;
     s->ids_cap = s->n_watches = 0;

@@ -78,7 +78,7 @@ static size_t stream_limit(const struct watch_stream *s)
 
 bool feed_stream_full(const struct watch_stream *s)
 {
-    return grpc_queued(s->call) >= stream_limit(s);
+    return grpc_queued(s->call) >= stream_limit(s) || !grpc_has_room(s->call);
 }
 
 void feed_fall_behind(struct feed *f, struct watch *w, int64_t next)

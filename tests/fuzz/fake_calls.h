@@ -15,7 +15,7 @@ struct grpc_call {
     const struct grpc_method *method;
     struct app *app;
     void *state;
-    bool finished, require_leader, unread, in_message, want_drained;
+    bool finished, require_leader, unread, in_message, want_drained, waited;
     enum grpc_code code;
     size_t queued, mark, messages;
     struct bytes sent; /* since the last whole message */
@@ -35,7 +35,7 @@ struct body *body_new(size_t len)
     struct body *b = malloc(sizeof(*b) + len);
 
     FUZZ_MUST(b != NULL);
-    *b = (struct body){1, (uint32_t)len};
+    *b = (struct body){.refs = 1, .len = (uint32_t)len};
     return b;
 }
 
@@ -247,6 +247,36 @@ bool grpc_finished(const struct grpc_call *call)
 bool grpc_output_allowed(const struct grpc_call *call)
 {
     return true;
+}
+
+bool grpc_take(struct grpc_call *call, unsigned budget, size_t amount)
+{
+    return true;
+}
+
+void grpc_give_back(struct grpc_call *call, unsigned budget, size_t amount)
+{
+    FUZZ_MUST(call != NULL);
+}
+
+/* A client that does not read waits once for its room. */
+bool grpc_reserve(struct grpc_call *call, size_t bytes)
+{
+    if (!call->unread || call->waited)
+        return true;
+    call->waited = true;
+    grpc_want_drained(call, SIZE_MAX);
+    return false;
+}
+
+bool grpc_has_room(const struct grpc_call *call)
+{
+    return true;
+}
+
+const char *grpc_budget_name(const struct grpc_server *s, unsigned budget)
+{
+    return "budget";
 }
 
 unsigned grpc_class_ms(size_t class)

@@ -7,7 +7,7 @@
 #include "base/password.h"
 #include "sidecar/auth.h"
 
-static uint64_t rounds; /* one comparison is under way at a time */
+static _Atomic uint64_t rounds;
 
 char *__real_crypt_rn(const char *phrase, const char *setting, void *data, int size);
 char *__wrap_crypt_rn(const char *phrase, const char *setting, void *data, int size);
@@ -91,6 +91,56 @@ static void every_no_takes_as_long(void **state)
     fixture_end(&f);
 }
 
+struct turns {
+    size_t answered, place; /* place: how many were answered before the one that matters */
+};
+
+static void on_other(void *arg, int matches, struct slice hash)
+{
+    ((struct turns *)arg)->answered++;
+}
+
+static void on_mine(void *arg, int matches, struct slice hash)
+{
+    struct turns *t = arg;
+
+    t->place = t->answered++;
+}
+
+/* Behind a flood of one name, or of many names, another name waits for a few comparisons. */
+static void names_take_turns(void **state)
+{
+    enum { FLOOD = 60 };
+    struct passwords *p;
+    uv_loop_t loop;
+    char hash[PASSWORD_HASH_BYTES + 1], text[16];
+    bool full;
+
+    assert_int_equal(0, password_hash(S("right"), 4, hash));
+    assert_int_equal(0, uv_loop_init(&loop));
+    p = passwords_new(&loop);
+    assert_non_null(p);
+    for (int many = 0; many < 2; many++) {
+        struct auth_user user = {.hash = S(hash)};
+        struct turns t = {0};
+
+        for (int i = 0; i <= FLOOD; i++) {
+            const bool mine = i == (many ? FLOOD : FLOOD / 2);
+
+            snprintf(text, sizeof(text), "wrong %d", i);
+            user.name = mine ? S("ann") : many ? S(text) : S("bob");
+            assert_non_null(passwords_compare(p, S(text), &user, false, mine ? on_mine : on_other, &t, &full));
+        }
+        while (t.answered <= FLOOD)
+            uv_run(&loop, UV_RUN_ONCE);
+        assert_in_range(t.place, 0, sysconf(_SC_NPROCESSORS_ONLN) < 4 ? 3 : FLOOD / 2 - 1); /* Two workers overtake each other. */
+    }
+    passwords_close(p);
+    uv_run(&loop, UV_RUN_DEFAULT);
+    assert_int_equal(0, uv_loop_close(&loop));
+    passwords_free(p);
+}
+
 static void a_password_is_the_first_line(void **state)
 {
     static const struct {
@@ -112,6 +162,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(every_no_takes_as_long),
+        cmocka_unit_test(names_take_turns),
         cmocka_unit_test(a_password_is_the_first_line),
     };
 

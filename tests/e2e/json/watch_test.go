@@ -4,8 +4,11 @@ import (
 	"fmt"
 	"io"
 	"math/rand"
+	"net/http"
 	"os"
+	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -15,6 +18,22 @@ import (
 func integer(v any) int64 {
 	n, _ := strconv.ParseInt(fmt.Sprint(v), 10, 64)
 	return n
+}
+
+// Patroni reads the answer of a watch only if it comes in chunks.
+func TestAWatchThatEndsAtOnceIsChunked(t *testing.T) {
+	n := one(t)
+	for _, request := range []string{`{"create_request":{"key":"YQ==","start_revision":-1}}`, `{}`, `[`} {
+		r, err := http.Post(n.ClientURL+"/v3/watch", "application/json", strings.NewReader(request))
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = io.ReadAll(r.Body)
+		r.Body.Close()
+		if err != nil || !slices.Equal(r.TransferEncoding, []string{"chunked"}) {
+			t.Errorf("%s: encoded as %v, %v", request, r.TransferEncoding, err)
+		}
+	}
 }
 
 func TestProgressOfAWatchNeverGoesBack(t *testing.T) {
