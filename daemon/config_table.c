@@ -109,7 +109,7 @@ static const struct flag_row rows[] = {
         "share the listening ports with other processes that use this flag (SO_REUSEPORT)", GROUP_MEMBER, KIND_SWITCH,
         FATE_BOTH},
     [FLAG_COMPACTION_ROWS] = {"compaction-batch-limit", "1000", "N",
-        "revisions to remove at a time during a compaction, while the node is otherwise idle", GROUP_STORE, KIND_NUMBER,
+        "revisions to remove at a time during a compaction, at most", GROUP_STORE, KIND_NUMBER,
         FATE_NODE, 1, 100000},
     [FLAG_COMPACTION_SLEEP] = {"compaction-sleep-interval", "10ms", "D", "pause between these batches", GROUP_STORE,
         KIND_DURATION, FATE_NODE, 0, 60000},

@@ -479,7 +479,26 @@ static uint64_t applicable(const struct node *n)
     return commit < synced ? commit : synced;
 }
 
-/* A few bytes in the log may move a large directory or delete a long range. */
+static bool ops_have_interval(const struct op *ops, size_t count);
+
+static bool txn_has_interval(const struct txn *txn)
+{
+    for (size_t i = 0; i < txn->n_compares; i++)
+        if (txn->compares[i].range_end.len > 0)
+            return true;
+    return ops_have_interval(txn->success, txn->n_success) || ops_have_interval(txn->failure, txn->n_failure);
+}
+
+static bool ops_have_interval(const struct op *ops, size_t count)
+{
+    for (size_t i = 0; i < count; i++)
+        if ((ops[i].kind == OP_RANGE && ops[i].range.range_end.len > 0) ||
+            (ops[i].kind == OP_DELETE && ops[i].del.range_end.len > 0) || (ops[i].kind == OP_TXN && txn_has_interval(ops[i].txn)))
+            return true;
+    return false;
+}
+
+/* A few bytes in the log may touch many keys, or copy a long file. The loop must not wait for that. */
 static bool may_be_long(struct slice encoded, struct arena *arena)
 {
     struct command cmd;
@@ -487,9 +506,25 @@ static bool may_be_long(struct slice encoded, struct arena *arena)
 
     if (command_decode_envelope(encoded, &cmd, &body) < 0)
         return false; /* job_run() says what is wrong */
-    if ((cmd.kind != COMMAND_FILE_RENAME && cmd.kind != COMMAND_DELETE_RANGE) || command_decode(encoded, arena, &cmd) < 0)
+    switch (cmd.kind) {
+    case COMMAND_COMPACT:
+    case COMMAND_LEASE_REVOKE:
+    case COMMAND_LEASE_EXPIRE:
+        return true;
+    case COMMAND_DELETE_RANGE:
+        return command_decode(encoded, arena, &cmd) == 0 && cmd.del.range_end.len > 0;
+    case COMMAND_TXN:
+    case COMMAND_FILE_TXN:
+        return command_decode(encoded, arena, &cmd) == 0 && txn_has_interval(&cmd.txn);
+    case COMMAND_FILE_RENAME:
+        return command_decode(encoded, arena, &cmd) == 0 && (cmd.file.flags & (FILE_LINK | FILE_WITH_VALUE)) == 0;
+    case COMMAND_FILE_WRITE:
+        return command_decode(encoded, arena, &cmd) == 0 && (cmd.file.flags & FILE_PARTS) != 0;
+    case COMMAND_FILE_SETATTR:
+        return command_decode(encoded, arena, &cmd) == 0 && (cmd.file.attrs.has & ATTR_SIZE) != 0 && cmd.file.attrs.size > 0;
+    default:
         return false;
-    return cmd.kind == COMMAND_FILE_RENAME ? (cmd.file.flags & (FILE_LINK | FILE_WITH_VALUE)) == 0 : cmd.del.range_end.len > 0;
+    }
 }
 
 static bool has_long(struct apply_job *job)

@@ -59,8 +59,9 @@ struct network {
     unsigned (*protocol)(void *ctx, uint64_t to);
 };
 
-/* Queues, each strictly in order, each of one thread: log flushes; applies to the store; checkpoints. */
-enum work_queue { WORK_LOG, WORK_APPLY, WORK_CHECKPOINT, WORK_QUEUES };
+/* Queues, each strictly in order, each of one thread: log flushes; applies to the store; checkpoints; reading
+ * ahead of the removal of compacted rows. */
+enum work_queue { WORK_LOG, WORK_APPLY, WORK_CHECKPOINT, WORK_READ_AHEAD, WORK_QUEUES };
 
 struct work {
     void (*run)(struct work *w);   /* in the worker; touches nothing of the loop */

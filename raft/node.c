@@ -212,8 +212,8 @@ void node_advance(struct node *n)
             commit_pump(n); /* a follower's client does not wait for what is applied here */
             more = true;
         }
+        removal_pump(n); /* first, or a node that always has entries to apply would never remove anything */
         more |= apply_pump(n);
-        removal_pump(n);
         if (!n->failed)
             reads_pump(n);
         if (!n->failed)
@@ -427,5 +427,5 @@ struct store *node_store(struct node *n)
 
 bool node_is_idle(const struct node *n)
 {
-    return !n->flush_out && !n->tend_out && !n->apply_out && !checkpoints_busy(n) && !n->snapshots.out;
+    return !n->flush_out && !n->tend_out && !apply_uses_store(n) && !checkpoints_busy(n) && !n->snapshots.out;
 }

@@ -36,7 +36,10 @@
 #define NODE_APPEND_PIECE_BYTES ((size_t)256 * 1024)     /* of it in one turn, or one entry */
 #define NODE_APPLY_BYTES ((size_t)4 * 1024 * 1024)       /* one transaction, or one entry */
 #define NODE_APPLY_ENTRIES 1024
-#define NODE_REMOVAL_ROWS 1000   /* one transaction of removing what a compaction took, while nothing is applied */
+#define NODE_REMOVAL_ROWS 1000   /* one transaction of removing what a compaction took ends after so many rows, */
+#define NODE_REMOVAL_BYTES ((size_t)4 * 1024 * 1024) /* with the row that passes so many bytes, */
+#define NODE_REMOVAL_MS 20       /* or after this time */
+#define NODE_REMOVAL_READ_MS 200 /* one snapshot of reading ahead for it */
 #define NODE_REMOVAL_PAUSE_MS 10 /* between two of them */
 #define NODE_REMOVAL_HOLD_MS 5000          /* what a compaction took stays so long, or twice that, for live watches */
 #define NODE_REMOVAL_HOLD_PHYSICAL_MS 1000 /* the same when a client waits for the removal */
@@ -317,6 +320,12 @@ struct node {
         struct store *store;
         int64_t keep;
         int rc;
+        enum { REMOVAL_IDLE, REMOVAL_READING, REMOVAL_READ, REMOVAL_REMOVING } phase; /* compaction.c */
+        size_t rows;      /* that have been read ahead */
+        bool left;        /* the slice has not come to the end */
+        bool is_short;    /* the store's address space after the slice */
+        bool lacked_room; /* the last slice failed for that reason */
+        int64_t revision; /* when the last slice began */
         bool more;      /* a compaction's removal has not come to its end */
         uint64_t at_ms; /* the next slice, not before */
         int64_t compacted; /* the last compaction */
@@ -456,6 +465,12 @@ bool node_flush_pump(struct node *n); /* true if something was done in line */
 int apply_init(struct node *n);
 void apply_fini(struct node *n);
 bool apply_pump(struct node *n);
+/* Whether a worker applies entries, removes compacted rows, or reads ahead for that. */
+static inline bool apply_uses_store(const struct node *n)
+{
+    return n->apply_out || n->removal.phase == REMOVAL_READING;
+}
+
 void removal_pump(struct node *n);
 uint64_t removal_timeout_ms(const struct node *n);
 void removal_compacted(struct node *n, int64_t revision, bool physical);

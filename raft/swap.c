@@ -114,7 +114,7 @@ static void catch_up(struct node *n)
 
     if (n->applied_index - c->next_applied <= SWAP_HELD_ENTRIES)
         n->apply_held = true; /* a job that is out may still end */
-    if (n->apply_held && n->apply_out)
+    if (n->apply_held && apply_uses_store(n))
         return;
     if (n->applied_index == c->next_applied) {
         checkpoints_submit(n, CP_PUBLISHING, publish_run);

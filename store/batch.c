@@ -87,10 +87,7 @@ int store_batch_commit(struct store_batch *b)
     struct store *s = b->snap.store;
     uint64_t begun_ns;
     int rc = b->status;
-    bool more;
 
-    if (rc == 0)
-        rc = store_batch_compact(b, STORE_COMPACT_BATCH_ROWS, &more);
     b->snap.state.summed = 1;
     if (rc == 0)
         rc = sums_save(&s->sums, b->snap.txn, s->main);

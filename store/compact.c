@@ -34,6 +34,13 @@ static bool refers_to_other(const struct log_row *row)
     return rev_cmp(row->value_rev, row->event.rev) != 0;
 }
 
+/* Whether the content of prev, the predecessor of row, is still needed when prev has gone. */
+static bool keeps_value(const struct log_row *row, const struct log_row *prev)
+{
+    return prev->event.value_len > 0 &&
+           ((row->event.flags & EVENT_VALUE_MOVED) != 0 || rev_cmp(row->value_rev, prev->value_rev) == 0);
+}
+
 /* Removes the row before `row` in its key's history. */
 static int remove_predecessor(struct snap *p, const struct log_row *row)
 {
@@ -44,8 +51,7 @@ static int remove_predecessor(struct snap *p, const struct log_row *row)
     rc = eventlog_get(p, row->event.prev, NULL, &prev);
     if (rc < 0)
         return rc == -ENOENT ? 0 : rc; /* done before */
-    keep_value = prev.event.value_len > 0 && ((row->event.flags & EVENT_VALUE_MOVED) != 0 ||
-                                              rev_cmp(row->value_rev, prev.value_rev) == 0);
+    keep_value = keeps_value(row, &prev);
     if (!refers_to_other(&prev))
         return keep_value ? 0 : content_release(p, prev.event.rev, true);
     rc = eventlog_delete(p, prev.event.rev);
@@ -83,8 +89,14 @@ static int compact_row(struct snap *p, const struct log_row *row)
     return rc == 0 ? eventlog_delete(p, row->event.rev) : rc;
 }
 
-/* The first row at or after state.removal, if it is before revision `end`. 1 and the row; 0. */
-static int next_row(struct snap *p, int64_t end, struct arena *arena, struct log_row *ret_row)
+/* The revision before which the removal stops. */
+static int64_t removal_end(const struct state *state, int64_t keep)
+{
+    return state->compacted < keep ? state->compacted + 1 : keep;
+}
+
+/* The first row at or after `from`, if it is before revision `end`. 1 and the row; 0. */
+static int next_row(struct snap *p, struct rev from, int64_t end, struct arena *arena, struct log_row *ret_row)
 {
     uint8_t key_bytes[LOG_KEY_BYTES];
     MDB_val key = {LOG_KEY_BYTES, key_bytes}, val;
@@ -95,7 +107,7 @@ static int next_row(struct snap *p, int64_t end, struct arena *arena, struct log
 
     if (rc < 0)
         return rc;
-    log_key_encode(key_bytes, p->state.removal, 0);
+    log_key_encode(key_bytes, from, 0);
     rc = err_from_mdb(mdb_cursor_get(cursor, &key, &val, MDB_SET_RANGE));
     if (rc == 0)
         rc = log_key_decode(slice_make(key.mv_data, key.mv_size), &rev, &piece);
@@ -115,7 +127,7 @@ void store_batch_keep(struct store_batch *b, int64_t revision)
 int store_batch_compact(struct store_batch *b, size_t max_rows, bool *ret_more)
 {
     struct snap *p = &b->snap;
-    const int64_t end = p->state.compacted < b->keep ? p->state.compacted + 1 : b->keep;
+    const int64_t end = removal_end(&p->state, b->keep);
     struct arena arena;
     bool more = p->state.removal.main < end && p->state.compacted > 0;
     int rc = b->status;
@@ -125,7 +137,7 @@ int store_batch_compact(struct store_batch *b, size_t max_rows, bool *ret_more)
         struct log_row row;
 
         arena_reset(&arena);
-        rc = next_row(p, end, &arena, &row);
+        rc = next_row(p, p->state.removal, end, &arena, &row);
         if (rc < 0)
             break;
         if (rc == 0) {
@@ -141,5 +153,44 @@ int store_batch_compact(struct store_batch *b, size_t max_rows, bool *ret_more)
         b->status = rc;
     else
         *ret_more = more;
+    return rc;
+}
+
+/* ---- reading ahead ---- */
+
+/* Reads what compact_row() will read and change. */
+static int touch_row(struct snap *p, const struct log_row *row, uint64_t *bytes)
+{
+    struct tree gone = snap_gone(p);
+    struct log_row prev;
+    struct slice found;
+    int rc = row->event.kind == EVENT_DELETE ? tree_get(&gone, row->event.key, &found) : 0;
+
+    if (rc == 0 || rc == -ENOENT)
+        rc = eventlog_get(p, row->event.prev, NULL, &prev);
+    if (rc < 0)
+        return rc == -ENOENT ? 0 : rc;
+    if (refers_to_other(&prev))
+        rc = eventlog_touch(p, prev.event.rev, bytes);
+    return rc < 0 || keeps_value(row, &prev) ? rc : content_touch(p, prev.value_rev, bytes);
+}
+
+int store_compact_read_ahead(struct store_read *r, int64_t keep, struct store_compact_ahead *ahead)
+{
+    struct snap *p = &r->snap;
+    struct log_row row;
+    struct arena arena;
+    int rc;
+
+    arena_init(&arena);
+    rc = next_row(p, ahead->rows > 0 ? ahead->next : p->state.removal, removal_end(&p->state, keep), &arena, &row);
+    if (rc == 1) {
+        ahead->next = (struct rev){row.event.rev.main, row.event.rev.sub + 1};
+        ahead->rows++;
+        ahead->bytes += row.key_len;
+        rc = touch_row(p, &row, &ahead->bytes);
+        rc = rc < 0 ? rc : 1;
+    }
+    arena_fini(&arena);
     return rc;
 }

@@ -28,6 +28,7 @@ static int get_piece(struct snap *p, struct rev begin, uint32_t piece, struct sl
     rc = err_from_mdb(mdb_get(p->txn, p->store->content, &key, &val));
     if (rc < 0)
         return rc;
+    prefetch_step(&p->content_prefetch, p->txn, "content", &key, val.mv_size);
     row = slice_make(val.mv_data, val.mv_size);
     rc = row_check(&key, row);
     if (rc == 0)
@@ -228,27 +229,42 @@ int content_share(struct snap *p, struct rev begin)
     return rc == 0 ? put_users(p, begin, &users) : rc;
 }
 
-static int delete_all(struct snap *p, struct rev begin)
+/* Deletes the rows of the table that belong to a value, or only passes them. Adds their size to *bytes. */
+static int pass_pieces(struct snap *p, struct rev begin, bool deletes, uint64_t *bytes)
 {
     uint8_t key_bytes[PIECE_KEY_BYTES];
     MDB_val key = {BEGIN_BYTES, key_bytes}, val;
     MDB_cursor *cursor;
-    int rc = content_was_staged(begin) ? 0 : eventlog_delete(p, begin);
+    int rc = err_from_mdb(mdb_cursor_open(p->txn, p->store->content, &cursor));
 
-    if (rc < 0)
-        return rc;
-    rc = err_from_mdb(mdb_cursor_open(p->txn, p->store->content, &cursor));
     if (rc < 0)
         return rc;
     piece_key(key_bytes, begin, 0);
     rc = err_from_mdb(mdb_cursor_get(cursor, &key, &val, MDB_SET_RANGE));
     while (rc == 0 && key.mv_size >= BEGIN_BYTES && memcmp(key.mv_data, key_bytes, BEGIN_BYTES) == 0) {
-        rc = table_del_at(cursor, &key, &val);
+        prefetch_step(&p->content_prefetch, p->txn, "content", &key, val.mv_size);
+        *bytes += val.mv_size;
+        rc = deletes ? table_del_at(cursor, &key, &val) : 0;
         if (rc == 0)
-            rc = err_from_mdb(mdb_cursor_get(cursor, &key, &val, MDB_NEXT)); /* the one that took its place */
+            rc = err_from_mdb(mdb_cursor_get(cursor, &key, &val, MDB_NEXT)); /* after a delete, the one that took its place */
     }
     mdb_cursor_close(cursor);
     return rc == -ENOENT ? 0 : rc;
+}
+
+static int delete_all(struct snap *p, struct rev begin)
+{
+    uint64_t bytes = 0;
+    int rc = content_was_staged(begin) ? 0 : eventlog_delete(p, begin);
+
+    return rc == 0 ? pass_pieces(p, begin, true, &bytes) : rc;
+}
+
+int content_touch(struct snap *p, struct rev begin, uint64_t *bytes)
+{
+    int rc = content_was_staged(begin) ? 0 : eventlog_touch(p, begin, bytes);
+
+    return rc == 0 ? pass_pieces(p, begin, false, bytes) : rc;
 }
 
 int content_release(struct snap *p, struct rev begin, bool by_owner)

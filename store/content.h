@@ -46,5 +46,7 @@ int content_share(struct snap *p, struct rev begin);
 /* A key has done with it, for good. The last one takes it along, with the row that began it. by_owner: that row was
  * the last one of the key; this may be said again. */
 int content_release(struct snap *p, struct rev begin, bool by_owner);
+/* Brings the pages that content_release() may change into memory, and adds the size of the value's pieces to *bytes. */
+int content_touch(struct snap *p, struct rev begin, uint64_t *bytes);
 
 #endif

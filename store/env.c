@@ -592,17 +592,17 @@ bool snap_cluster_reached(const struct snap *p, uint32_t version)
 
 struct tree snap_keys(const struct snap *p)
 {
-    return (struct tree){p->txn, p->store->keys, p->store->layers};
+    return (struct tree){p->txn, p->store->keys, p->store->layers, "keys"};
 }
 
 struct tree snap_gone(const struct snap *p)
 {
-    return (struct tree){p->txn, p->store->gone, p->store->layers};
+    return (struct tree){p->txn, p->store->gone, p->store->layers, "gone"};
 }
 
 struct tree snap_dirs(const struct snap *p)
 {
-    return (struct tree){p->txn, p->store->dirs, p->store->layers};
+    return (struct tree){p->txn, p->store->dirs, p->store->layers, "dirs"};
 }
 
 int snap_log_cursor(struct snap *p, MDB_cursor **ret_cursor)

@@ -32,7 +32,6 @@
 #define STORE_MAP_MIN_BYTES ((size_t)64 << 20)
 #define STORE_MAP_RESERVE 8 /* this part of it is kept for what makes room: deletes, compactions */
 #define STORE_MAX_READERS 1024         /* slots of lock.mdb: read transactions of all processes */
-#define STORE_COMPACT_BATCH_ROWS 256   /* of the log that each batch takes through compaction */
 #define STORE_READER_CHECK_BATCHES 64  /* the writer clears slots of dead processes once in so many batches */
 
 /* What the quota is compared with; usage.c says how it counts. */
@@ -104,6 +103,7 @@ struct snap {
     MDB_txn *txn;
     struct state state;
     MDB_cursor *log_cursor; /* opened when first needed */
+    struct prefetch log_prefetch, content_prefetch;
     bool writing;           /* what points into the map dies at the next write: copy it */
     uint64_t answer_bytes;  /* of keys and values in the command's answer, */
     uint64_t answer_most;   /* and how many it may hold; 0: any number (answer.h) */

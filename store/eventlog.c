@@ -70,12 +70,32 @@ int eventlog_delete(struct snap *p, struct rev rev)
     log_key_encode(key_bytes, rev, 0);
     rc = err_from_mdb(mdb_cursor_get(cursor, &key, &val, MDB_SET_RANGE));
     while (rc == 0 && key.mv_size == LOG_KEY_BYTES && memcmp(key.mv_data, key_bytes, 12) == 0) {
+        prefetch_step(&p->log_prefetch, p->txn, "log", &key, val.mv_size);
         rc = table_del_at(cursor, &key, &val);
         if (rc < 0)
             return rc;
         /* After a delete the cursor stands on the next row, which GET_CURRENT may miss at a page's end. */
         key = (MDB_val){LOG_KEY_BYTES, key_bytes};
         rc = err_from_mdb(mdb_cursor_get(cursor, &key, &val, MDB_SET_RANGE));
+    }
+    return rc == -ENOENT ? 0 : rc;
+}
+
+int eventlog_touch(struct snap *p, struct rev rev, uint64_t *bytes)
+{
+    uint8_t key_bytes[LOG_KEY_BYTES];
+    MDB_val key = {LOG_KEY_BYTES, key_bytes}, val;
+    MDB_cursor *cursor;
+    int rc = snap_log_cursor(p, &cursor);
+
+    if (rc < 0)
+        return rc;
+    log_key_encode(key_bytes, rev, 0);
+    rc = err_from_mdb(mdb_cursor_get(cursor, &key, &val, MDB_SET_RANGE));
+    while (rc == 0 && key.mv_size == LOG_KEY_BYTES && memcmp(key.mv_data, key_bytes, 12) == 0) {
+        prefetch_step(&p->log_prefetch, p->txn, "log", &key, val.mv_size);
+        *bytes += val.mv_size;
+        rc = err_from_mdb(mdb_cursor_get(cursor, &key, &val, MDB_NEXT));
     }
     return rc == -ENOENT ? 0 : rc;
 }
@@ -107,6 +127,7 @@ static int next_piece(struct snap *p, struct rev rev, unsigned piece, struct sli
     log_key_encode(expected, rev, (uint16_t)piece);
     if (key.mv_size != LOG_KEY_BYTES || memcmp(key.mv_data, expected, LOG_KEY_BYTES) != 0)
         return -EUCLEAN;
+    prefetch_step(&p->log_prefetch, p->txn, "log", &key, val.mv_size);
     return check_piece(&key, &val, ret_piece);
 }
 
@@ -192,6 +213,7 @@ int eventlog_row_at_cursor(struct snap *p, const MDB_val *key, const MDB_val *va
     uint16_t number;
     int rc = log_key_decode(slice_make(key->mv_data, key->mv_size), &rev, &number);
 
+    prefetch_step(&p->log_prefetch, p->txn, "log", key, val->mv_size);
     if (rc == 0 && number != 0)
         rc = -EUCLEAN;
     if (rc == 0)

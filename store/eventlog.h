@@ -20,6 +20,8 @@ int eventlog_own_value(struct snap *p, const struct log_row *row, uint64_t offse
                        struct slice *ret_bytes);
 /* Removes a row and its pieces; fine if it is not there. */
 int eventlog_delete(struct snap *p, struct rev rev);
+/* Brings the pages that eventlog_delete() would change into memory, and adds the size of the pieces to *bytes. */
+int eventlog_touch(struct snap *p, struct rev rev, uint64_t *bytes);
 
 /* store_events() for who wants the values, too: content_value() has them from the row. */
 typedef int (*event_row_fn)(void *ctx, const struct log_row *row);

@@ -213,6 +213,7 @@ static int order_keys(const void *a, const void *b)
 static int delete_keys(struct apply *a, int64_t id)
 {
     struct key_list l = {.arena = a->arena};
+    struct prefetch prefetch = {0};
     int rc = lease_keys_each(a->snap, id, collect_key, &l);
 
     if (rc == 0 && l.n > 1)
@@ -223,8 +224,11 @@ static int delete_keys(struct apply *a, int64_t id)
         rc = range_get(a->snap, l.keys[i], &node);
         if (rc == 0 && node.lease != id)
             rc = -EUCLEAN;
-        if (rc == 0)
-            rc = apply_key_delete(a, l.keys[i], &node, 0);
+        if (rc < 0)
+            break;
+        prefetch_step(&prefetch, a->snap->txn, "keys", &(MDB_val){l.keys[i].len, (void *)l.keys[i].data},
+                      USAGE_KEY_BYTES + node.value.len);
+        rc = apply_key_delete(a, l.keys[i], &node, 0);
     }
     return rc;
 }

@@ -196,6 +196,7 @@ void tree_iter_init(struct tree_iter *it, const struct tree *t)
     it->depth = 0;
     it->valid = false;
     it->buffer = NULL;
+    it->root_prefetch = it->layers_prefetch = (struct prefetch){0};
     for (unsigned i = 0; i < TREE_MAX_DEPTH; i++)
         it->levels[i].cursor = NULL;
 }
@@ -289,9 +290,11 @@ static void set_current(struct tree_iter *it, const MDB_val *key, const MDB_val 
     it->value = slice_make(val->mv_data, val->mv_size);
     it->valid = true;
     if (it->depth == 0) {
+        prefetch_step(&it->root_prefetch, it->tree.txn, it->tree.name, key, val->mv_size);
         it->key = slice_make(key->mv_data, key->mv_size);
         return;
     }
+    prefetch_step(&it->layers_prefetch, it->tree.txn, "layers", key, val->mv_size);
     memcpy(it->buffer + l->prefix_len, (uint8_t *)key->mv_data + TREE_LAYER_ID_BYTES,
            key->mv_size - TREE_LAYER_ID_BYTES);
     it->key = slice_make(it->buffer, l->prefix_len + key->mv_size - TREE_LAYER_ID_BYTES);

@@ -23,6 +23,7 @@
 #include <lmdb.h>
 
 #include "base/slice.h"
+#include "store/prefetch.h"
 
 #define TREE_PIECE_BYTES 502
 #define TREE_LAYER_ID_BYTES 8
@@ -33,6 +34,7 @@
 struct tree {
     MDB_txn *txn;
     MDB_dbi root, layers;
+    const char *name; /* of the table `root` */
 };
 
 int tree_get(const struct tree *t, struct slice key, struct slice *ret_value);
@@ -54,6 +56,7 @@ struct tree_iter {
     unsigned depth;          /* levels in use less one */
     bool valid;              /* there is a current row */
     uint8_t *buffer;
+    struct prefetch root_prefetch, layers_prefetch;
     struct tree_level levels[TREE_MAX_DEPTH];
 };
 

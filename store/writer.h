@@ -51,11 +51,22 @@ int store_session_find(struct store_batch *b, uint64_t session, uint64_t sequenc
 int store_session_save(struct store_batch *b, uint64_t session, uint64_t sequence, uint16_t status,
                        int64_t revision, struct slice body);
 
-/* Takes up to max_rows rows of the log through a compaction that was applied; *ret_more: not yet all that may go. Each commit
- * takes a few by itself, so this is for a node that is idle. What it removes nobody can ask for any more. */
+/* Takes up to max_rows rows of the log through a compaction that was applied; *ret_more: not yet all that may go. What it
+ * removes nobody can ask for any more. One row can release a value of any size: see store_compact_read_ahead(). */
 int store_batch_compact(struct store_batch *b, size_t max_rows, bool *ret_more);
 /* In this batch the removal stops before that revision: who follows the log may still need what comes then (store_read_late). */
 void store_batch_keep(struct store_batch *b, int64_t revision);
+
+/* The rows that the next store_batch_compact() will take, as far as they have been read. It begins zeroed. */
+struct store_compact_ahead {
+    struct rev next;
+    size_t rows;
+    uint64_t bytes; /* that these rows release, at most */
+};
+
+/* Brings into memory what the removal of one more row will touch, so that the batch does not wait for the disk. It may run in any
+ * thread, beside a batch. keep is that of store_batch_keep(). Returns 1, or 0 if no row is left. */
+int store_compact_read_ahead(struct store_read *r, int64_t keep, struct store_compact_ahead *ahead);
 
 /* Whether the address space is nearly used up: what is left is for commands that make room. */
 int store_is_short(struct store *s, bool *ret_short);

@@ -376,7 +376,7 @@ static void compaction_beside_puts(struct bench *b)
 
         store_puts(b, UINT64_MAX, 1);
         samples[n++] = now(CLOCK_MONOTONIC) - put;
-        if (n % 4 == 0) { /* the idle node's own slices, between puts */
+        if (n % 4 == 0) { /* the node's slices, between puts */
             must(store_batch_begin(b->store, &batch), "store_batch_begin");
             must(store_batch_compact(batch, 256, &more), "store_batch_compact");
             must(store_batch_commit(batch), "store_batch_commit");

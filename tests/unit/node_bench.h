@@ -43,6 +43,7 @@ struct bench { /* a node on the bench */
     struct work *work[WORK_QUEUES];
     bool idle; /* work may be done in line */
     bool log_waits; /* for a disk that stands still */
+    bool read_ahead_waits;
     struct sent sent[MAX_SENT];
     size_t n_sent;
     size_t unsent; /* that the network claims to hold for each peer */
@@ -340,7 +341,7 @@ static inline void settle(struct bench *b)
         for (int q = 0; q < WORK_QUEUES; q++) {
             struct work *w = b->work[q];
 
-            if (w == NULL || (q == WORK_LOG && b->log_waits))
+            if (w == NULL || (q == WORK_LOG && b->log_waits) || (q == WORK_READ_AHEAD && b->read_ahead_waits))
                 continue;
             b->work[q] = NULL;
             w->run(w);

@@ -58,6 +58,15 @@ static inline void fixture_end(struct fixture *f)
 }
 
 /* One entry with one command. */
+/* Commits after a slice of the removal of compacted rows, as a node would make it soon afterwards. */
+static inline int fixture_commit(struct store_batch *b)
+{
+    bool more;
+
+    (void)store_batch_compact(b, 256, &more); /* the commit returns its error too */
+    return store_batch_commit(b);
+}
+
 static inline struct result fixture_apply(struct fixture *f, struct command cmd)
 {
     struct store_batch *b;
@@ -71,7 +80,7 @@ static inline struct result fixture_apply(struct fixture *f, struct command cmd)
     assert_int_equal(0, store_apply(b, f->index, 1, 0, &cmd, &f->arena, &result, &fresh));
     assert_true(fresh);
     assert_int_equal(0, store_batch_advance(b, f->index, 1));
-    assert_int_equal(0, store_batch_commit(b));
+    assert_int_equal(0, fixture_commit(b));
     return result;
 }
 

@@ -222,7 +222,6 @@ static struct store_meta read_meta(struct bench *b)
     return meta;
 }
 
-/* Nothing else is applied any more, so nothing takes it along. */
 static void an_idle_node_removes_what_a_compaction_took(void **state)
 {
     enum { PUTS = 3000 };
@@ -254,6 +253,45 @@ static void an_idle_node_removes_what_a_compaction_took(void **state)
     pass_time(b, NODE_REMOVAL_HOLD_MS / 2 + 40 * NODE_REMOVAL_PAUSE_MS);
     meta = read_meta(b);
     assert_true(meta.removal.main > meta.compacted);
+    bench_free(b);
+}
+
+static void puts_go_on_while_a_removal_reads_and_its_slices_are_small(void **state)
+{
+    enum { VERSIONS = 40, VALUE_BYTES = 512 * 1024, PER_SLICE = NODE_REMOVAL_BYTES / VALUE_BYTES };
+    struct bench *b = bench_new();
+    struct store_meta meta;
+    struct put put;
+    int slices = 0;
+
+    b->compaction = (struct compactor_options){.mode = COMPACTOR_REVISION, .keep_revisions = 1};
+    assert_int_equal(bench_open(b, 1), 0);
+    assert_int_equal(node_start(b->node), 0);
+    settle(b);
+    for (int i = 0; i < VERSIONS; i++) {
+        propose(b, &put, VALUE_BYTES);
+        settle(b);
+    }
+    b->read_ahead_waits = true;
+    while (b->work[WORK_READ_AHEAD] == NULL)
+        pass_time(b, NODE_REMOVAL_HOLD_MS);
+    pass_time(b, NODE_REMOVAL_HOLD_MS);
+    meta = read_meta(b);
+    propose(b, &put, 10);
+    settle(b);
+    assert_true(put.ended == 1 && put.status == STATUS_OK);
+    assert_int_equal(read_meta(b).removal.main, meta.removal.main); /* its transaction has removed nothing */
+    b->read_ahead_waits = false;
+    for (; meta.removal.main <= meta.compacted; slices++) {
+        const uint64_t before = read_meta(b).db_bytes_in_use;
+
+        pass_time(b, slices == 0 ? 1 : NODE_REMOVAL_PAUSE_MS);
+        meta = read_meta(b);
+        assert_true(meta.db_bytes_in_use + NODE_REMOVAL_BYTES + VALUE_BYTES > before);
+        assert_true(slices < VERSIONS);
+    }
+    assert_in_range(slices, VERSIONS / PER_SLICE, VERSIONS / PER_SLICE + 3);
+    assert_true(meta.db_bytes_in_use < NODE_REMOVAL_BYTES);
     bench_free(b);
 }
 
@@ -865,6 +903,7 @@ int main(void)
         cmocka_unit_test(a_member_whose_store_is_far_behind_takes_no_more),
         cmocka_unit_test(the_leader_compacts_as_its_flag_says),
         cmocka_unit_test(an_idle_node_removes_what_a_compaction_took),
+        cmocka_unit_test(puts_go_on_while_a_removal_reads_and_its_slices_are_small),
         cmocka_unit_test(new_commands_wait_for_the_oldest_member),
         cmocka_unit_test(the_quota_is_what_the_leaders_flag_says),
         cmocka_unit_test(too_many_barriers_are_refused_at_once),

@@ -306,7 +306,7 @@ static int run_batch(struct fixture *f, uint64_t index)
         store_batch_abort(b);
         return rc;
     }
-    return store_batch_commit(b);
+    return fixture_commit(b);
 }
 
 static void prepare(struct fixture *f)

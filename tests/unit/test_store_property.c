@@ -34,7 +34,7 @@ static void begin_batch(struct world *w)
 
 static void commit_batch(struct world *w)
 {
-    assert_int_equal(0, store_batch_commit(w->batch));
+    assert_int_equal(0, fixture_commit(w->batch));
 }
 
 static void do_commit(struct world *w)
