@@ -39,7 +39,8 @@ struct config_mount {
 struct config_tls {
     char *cert_file, *key_file, *ca_file, *crl_file; /* absolute; NULL: not given. With auto_tls they are in the data directory */
     char *client_cert_file, *client_key_file; /* shown to other members in place of the first two */
-    const char *allowed_hostname, *allowed_cn; /* of the other side's certificate; NULL: any */
+    const char *allowed_hostname, *allowed_cn; /* lists as in tls/tls.h; NULL: any */
+    const char *unenforced; /* a flag that restricts certificates, although no URL to listen on has TLS; NULL: none */
     const char *cipher_suites; /* NULL: any */
     const char *min_version, *max_version; /* as "TLS1.2"; NULL: no bound */
     bool any_name; /* other members' certificates may be for any host */

@@ -224,6 +224,9 @@ static int note_unknown(struct parse *p, const char *variable, const char *name)
         return config_note(p, LOG_LEVEL_WARN, "ignoring unknown environment variable %.*s", (int)(name + len - variable),
                            variable);
     format_variable(near, strncmp(variable, etcds, sizeof(etcds) - 1) == 0, meant, sizeof(meant));
+    if (config_restricts(config_find(near, strlen(near))))
+        return config_refuse(p, "unknown environment variable %.*s: did you mean %s?", (int)(name + len - variable), variable,
+                             meant);
     return config_note(p, LOG_LEVEL_WARN, "ignoring unknown environment variable %.*s (did you mean %s?)",
                        (int)(name + len - variable), variable, meant);
 }
@@ -295,9 +298,38 @@ static void forget_words(struct parse *p)
     p->n_mounts = 0;
 }
 
+static bool asks_for_restriction(int f, const char *value)
+{
+    if (value == NULL || value[0] == '\0' || strcmp(value, "*") == 0 || !config_restricts(f))
+        return false;
+    if (f == FLAG_TLS_MIN)
+        return strcasecmp(value, config_row(FLAG_TLS_MIN)->initial) != 0;
+    return config_row((size_t)f)->kind != KIND_SWITCH || read_switch(value, strlen(value)) != 0;
+}
+
+/* The file replaces flags and variables, but it must not silently lift a restriction that they ask for. */
+static int check_passed_over(struct parse *p, const char *const *words)
+{
+    struct flag_origin origin;
+    const char *name, *value;
+
+    for (int f = 0; config_row((size_t)f) != NULL; f++)
+        if (asks_for_restriction(f, words[f]) && !asks_for_restriction(f, p->value[f]))
+            return config_refuse(p, "--%s would be ignored, because the configuration file %s is used: set it there",
+                                 config_row((size_t)f)->name, p->c.file);
+    for (char *const *v = environ; *v != NULL; v++) {
+        int f = read_variable(*v, &origin, &name, &value);
+
+        if (f >= 0 && asks_for_restriction(f, value) && !asks_for_restriction(f, p->value[f]))
+            return config_refuse(p, "%.*s would be ignored, because the configuration file %s is used: set %s there",
+                                 (int)strcspn(*v, "="), *v, p->c.file, config_row((size_t)f)->name);
+    }
+    return 0;
+}
+
 int config_read_sources(struct parse *p)
 {
-    const char *path = find_file(p);
+    const char *path = find_file(p), *words[FLAG_ROWS_MAX];
     int rc;
 
     if (path == NULL)
@@ -306,8 +338,11 @@ int config_read_sources(struct parse *p)
     if (p->c.file == NULL)
         return config_refuse(p, "out of memory");
     rc = note_passed_over(p, p->c.file);
+    memcpy(words, p->value, sizeof(words));
     forget_words(p);
-    return rc < 0 ? rc : config_read_file(p, p->c.file);
+    if (rc == 0)
+        rc = config_read_file(p, p->c.file);
+    return rc < 0 ? rc : check_passed_over(p, words);
 }
 
 /* ---- what all flags have in common ---- */

@@ -38,6 +38,7 @@ enum flag { /* in the order of --help */
     FLAG_CLIENT_CA,
     FLAG_CLIENT_AUTH,
     FLAG_CLIENT_HOSTNAME,
+    FLAG_CLIENT_CN,
     FLAG_CLIENT_CRL,
     FLAG_CLIENT_AUTO,
     FLAG_PEER_CERT,
@@ -140,6 +141,8 @@ int config_find(const char *name, size_t len);
 /* The name that was probably meant; NULL: none is near. */
 const char *config_suggest(const char *name, size_t len);
 const char *config_flag_name(enum flag f);
+/* Whether the flag keeps somebody out. Such a flag is never ignored: it is obeyed, or the node does not start. */
+bool config_restricts(int f);
 
 /* ---- config_flags.c ---- */
 /* Says why not; where the flag that the text names came from a file or the environment, that too. -EINVAL. */

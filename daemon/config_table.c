@@ -67,8 +67,10 @@ static const struct flag_row rows[] = {
         "CA certificates; clients must present a certificate signed by one of them", GROUP_TLS},
     [FLAG_CLIENT_AUTH] = {"client-cert-auth", NULL, NULL,
         "require client certificates; needs --trusted-ca-file, which implies it", GROUP_TLS, KIND_SWITCH},
-    [FLAG_CLIENT_HOSTNAME] = {"client-cert-allowed-hostname", NULL, "NAME",
-        "require client certificates to be valid for this host name", GROUP_TLS},
+    [FLAG_CLIENT_HOSTNAME] = {"client-cert-allowed-hostname", NULL, "NAMES",
+        "require client certificates to be valid for one of these host names, comma-separated", GROUP_TLS},
+    [FLAG_CLIENT_CN] = {"client-cert-allowed-cn", NULL, "NAMES",
+        "require client certificates to have one of these common names, comma-separated", GROUP_TLS},
     [FLAG_CLIENT_CRL] = {"client-crl-file", NULL, "PATH", "reject client certificates revoked by this list (CRL)", GROUP_TLS},
     [FLAG_CLIENT_AUTO] = {"auto-tls", NULL, NULL,
         "serve clients with a self-signed certificate, which is created in the data directory", GROUP_TLS, KIND_SWITCH},
@@ -81,10 +83,10 @@ static const struct flag_row rows[] = {
         "CA certificates; other members must present a certificate signed by one of them", GROUP_TLS},
     [FLAG_PEER_AUTH] = {"peer-client-cert-auth", NULL, NULL,
         "require peer certificates; needs --peer-trusted-ca-file, which implies it", GROUP_TLS, KIND_SWITCH},
-    [FLAG_PEER_HOSTNAME] = {"peer-cert-allowed-hostname", NULL, "NAME",
-        "accept peer certificates valid for this host name, instead of a host of the member's peer URLs", GROUP_TLS},
-    [FLAG_PEER_CN] = {"peer-cert-allowed-cn", NULL, "NAME",
-        "accept peer certificates with this common name, instead of a host of the member's peer URLs", GROUP_TLS},
+    [FLAG_PEER_HOSTNAME] = {"peer-cert-allowed-hostname", NULL, "NAMES",
+        "accept peer certificates valid for one of these host names, instead of a host of the member's peer URLs", GROUP_TLS},
+    [FLAG_PEER_CN] = {"peer-cert-allowed-cn", NULL, "NAMES",
+        "accept peer certificates with one of these common names, instead of a host of the member's peer URLs", GROUP_TLS},
     [FLAG_PEER_ANY_NAME] = {"peer-skip-client-san-verification", NULL, NULL,
         "do not check for which hosts peer certificates are valid", GROUP_TLS, KIND_SWITCH},
     [FLAG_PEER_CRL] = {"peer-crl-file", NULL, "PATH", "reject peer certificates revoked by this list (CRL)", GROUP_TLS},
@@ -278,6 +280,27 @@ const struct flag_row *config_row(size_t i)
 const char *config_flag_name(enum flag f)
 {
     return rows[f].name;
+}
+
+bool config_restricts(int f)
+{
+    switch (f) {
+    case FLAG_CLIENT_CA:
+    case FLAG_CLIENT_AUTH:
+    case FLAG_CLIENT_HOSTNAME:
+    case FLAG_CLIENT_CN:
+    case FLAG_CLIENT_CRL:
+    case FLAG_PEER_CA:
+    case FLAG_PEER_AUTH:
+    case FLAG_PEER_HOSTNAME:
+    case FLAG_PEER_CN:
+    case FLAG_PEER_CRL:
+    case FLAG_CIPHERS:
+    case FLAG_TLS_MIN:
+        return true;
+    default:
+        return strcmp(rows[f].name, "host-whitelist") == 0;
+    }
 }
 
 /* ---- names ---- */

@@ -20,7 +20,7 @@ static const struct names peer_names = {
 };
 static const struct names client_names = {
     FLAG_CLIENT_CERT,     FLAG_CLIENT_KEY, FLAG_CLIENT_CA,     FLAG_CLIENT_AUTH, FLAG_CLIENT_AUTO,
-    FLAG_CLIENT_HOSTNAME, FLAGS,           FLAG_CLIENT_CRL,  FLAG_LISTEN_CLIENT, "", "client",
+    FLAG_CLIENT_HOSTNAME, FLAG_CLIENT_CN,  FLAG_CLIENT_CRL,  FLAG_LISTEN_CLIENT, "", "client",
 };
 
 static bool speaks_tls(const struct url *u)
@@ -56,6 +56,49 @@ static int use_fixture(struct parse *p, const struct names *n, struct config_tls
     return 0;
 }
 
+/* Whether the API server listens with TLS for plain HTTP or for monitors. */
+static bool other_urls_have_tls(const struct parse *p)
+{
+    static const char *const flags[] = {"listen-client-http-urls", "listen-metrics-urls"};
+
+    for (size_t i = 0; i < sizeof(flags) / sizeof(flags[0]); i++) {
+        const char *urls = p->value[config_find(flags[i], strlen(flags[i]))];
+
+        if (urls != NULL && (strcasestr(urls, "https:") != NULL || strcasestr(urls, "unixs:") != NULL))
+            return true;
+    }
+    return false;
+}
+
+/* Certificates restrict only the URLs that have TLS. A plain URL beside those is common, for local tools, and gets a warning. */
+static int check_restrictions(struct parse *p, const struct names *n, const struct config_urls *listen, struct config_tls *t)
+{
+    const enum flag lists[] = {n->hostname, n->cn};
+    const char *flag = t->client_cert_auth ? config_flag_name(n->auth) : t->crl_file != NULL ? config_flag_name(n->crl) : NULL;
+    char url[URL_TEXT_MAX_BYTES];
+
+    for (size_t i = 0; i < 2; i++) {
+        if (p->value[lists[i]] == NULL)
+            continue;
+        flag = config_flag_name(lists[i]);
+        if (!tls_names_are_valid(p->value[lists[i]]))
+            return config_refuse(p, "--%s: '%.300s' contains a name that is empty or too long", flag, p->value[lists[i]]);
+    }
+    if (flag == NULL || (n == &client_names && !p->c.sidecar))
+        return 0;
+    if (!any_tls(listen) && !(n == &client_names && other_urls_have_tls(p))) {
+        t->unenforced = flag;
+        return 0;
+    }
+    for (size_t i = 0; i < listen->count; i++) {
+        url_format(&listen->urls[i], url, sizeof(url));
+        if (!speaks_tls(&listen->urls[i]) &&
+            config_note(p, LOG_LEVEL_WARN, "%s has no TLS, so it accepts connections in spite of --%s", url, flag) < 0)
+            return -EINVAL;
+    }
+    return 0;
+}
+
 static int take_one(struct parse *p, const struct names *n, const struct config_urls *listen, struct config_tls *t)
 {
     if (take_path(p, n->cert, &t->cert_file) < 0 || take_path(p, n->key, &t->key_file) < 0 ||
@@ -67,7 +110,7 @@ static int take_one(struct parse *p, const struct names *n, const struct config_
     t->client_cert_auth = config_is_set(p, n->auth);
     t->auto_tls = config_is_set(p, n->automatic) && t->cert_file == NULL && t->key_file == NULL; /* files have precedence */
     t->allowed_hostname = p->value[n->hostname];
-    t->allowed_cn = n->cn != FLAGS ? p->value[n->cn] : NULL;
+    t->allowed_cn = p->value[n->cn];
     t->cipher_suites = p->value[FLAG_CIPHERS];
     t->min_version = config_value(p, FLAG_TLS_MIN);
     t->max_version = p->value[FLAG_TLS_MAX];
@@ -88,6 +131,8 @@ static int take_one(struct parse *p, const struct names *n, const struct config_
     if (any_tls(listen) && t->cert_file == NULL && !t->auto_tls)
         return config_refuse(p, "--%s: '%s': TLS needs --%scert-file and --%skey-file, or --%sauto-tls",
                              config_flag_name(n->listen), listen->text, n->prefix, n->prefix, n->prefix);
+    if (check_restrictions(p, n, listen, t) < 0)
+        return -EINVAL;
     t->unused = (t->cert_file != NULL || t->ca_file != NULL || t->auto_tls) && !any_tls(listen);
     return t->auto_tls ? use_fixture(p, n, t) : 0;
 }
@@ -209,8 +254,14 @@ int config_tls_open_client(const struct config *c, const struct logger *logger, 
 int config_tls_check(const struct config *c, char *ret_text, size_t text_size)
 {
     struct tls_context *tls;
+    const bool of_peers = c->peer_tls.unenforced != NULL;
     int rc = 0;
 
+    if (of_peers || c->client_tls.unenforced != NULL) {
+        snprintf(ret_text, text_size, "--%s cannot be enforced, because no URL of --listen-%s-urls is https",
+                 of_peers ? c->peer_tls.unenforced : c->client_tls.unenforced, of_peers ? "peer" : "client");
+        return -EINVAL;
+    }
     if (config_tls_wanted(c)) {
         rc = config_tls_open_peer(c, NULL, &tls, ret_text, text_size);
         if (rc == 0)

@@ -211,6 +211,7 @@ static int add_sidecar_flags(const struct config *c, struct child *child)
                  {"--key-file", c->client_tls.key_file},
                  {"--trusted-ca-file", c->client_tls.ca_file},
                  {"--client-cert-allowed-hostname", c->client_tls.allowed_hostname},
+                 {"--client-cert-allowed-cn", c->client_tls.allowed_cn},
                  {"--client-crl-file", c->client_tls.crl_file},
                  {"--cipher-suites", c->client_tls.cipher_suites}};
     int rc = 0;

@@ -430,6 +430,7 @@ static int open_tls(struct loop *l)
                             .min_version = o->tls_min,
                             .max_version = o->tls_max,
                             .allowed_hostname = o->allowed_hostname,
+                            .allowed_cn = o->allowed_cn,
                             .client_cert_auth = o->client_cert_auth,
                             .http2 = true,
                             .report = on_tls_report,
@@ -440,6 +441,11 @@ static int open_tls(struct loop *l)
                        : wants_tls(o->metrics_urls, o->n_metrics_urls) ? "--listen-metrics-urls"
                                                                        : NULL;
 
+    if ((flag == NULL || o->ca_file == NULL) &&
+        (o->client_cert_auth || o->allowed_hostname != NULL || o->allowed_cn != NULL || o->crl_file != NULL)) {
+        log_error(&l->app.log, "restrictions on client certificates need --trusted-ca-file and an https URL to listen on");
+        return -EINVAL;
+    }
     if (flag == NULL)
         return 0;
     if (o->cert_file == NULL || o->key_file == NULL) {

@@ -34,7 +34,8 @@ static const char usage[] =
     "  --cert-file, --key-file PATH          certificate with its chain, and private key, in PEM format, for https URLs\n"
     "  --trusted-ca-file PATH                CA certificates; clients must present a certificate signed by one of them\n"
     "  --client-cert-auth                    require client certificates; implied by --trusted-ca-file\n"
-    "  --client-cert-allowed-hostname NAME   require client certificates to be valid for this host name\n"
+    "  --client-cert-allowed-hostname NAMES  require client certificates to be valid for one of these host names\n"
+    "  --client-cert-allowed-cn NAMES        require client certificates to have one of these common names\n"
     "  --client-crl-file PATH                reject client certificates revoked by this list (CRL)\n"
     "  --cipher-suites NAMES                 comma-separated; default OpenSSL's choice\n"
     "  --tls-min-version, --tls-max-version V  TLS1.2 or TLS1.3\n"
@@ -188,6 +189,7 @@ static int set(struct options *o, const char *name, const char *value, char *tex
     } texts[] = {{"socket", &o->socket_path},         {"cert-file", &o->cert_file},
                  {"key-file", &o->key_file},          {"trusted-ca-file", &o->ca_file},
                  {"client-cert-allowed-hostname", &o->allowed_hostname},
+                 {"client-cert-allowed-cn", &o->allowed_cn},
                  {"client-crl-file", &o->crl_file},   {"cipher-suites", &o->cipher_suites},
                  {"auth-token", &o->auth_token},
                  {"tls-min-version", &o->tls_min},    {"tls-max-version", &o->tls_max}};

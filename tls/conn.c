@@ -86,6 +86,23 @@ static bool common_name(const X509 *x, char *out, size_t size)
            strlen(out) == (size_t)n;
 }
 
+static bool has_common_name(X509 *x, const char *wanted)
+{
+    char name[TLS_NAME_MAX_BYTES];
+
+    return common_name(x, name, sizeof(name)) && strcmp(name, wanted) == 0;
+}
+
+static bool is_allowed(X509 *x, const char *list, bool (*fits)(X509 *x, const char *name))
+{
+    char name[TLS_NAME_MAX_BYTES];
+
+    while (list != NULL)
+        if (policy_next_name(&list, name) && fits(x, name))
+            return true;
+    return false;
+}
+
 /* After OpenSSL's own judgement of each certificate of the chain; the last is the other side's. */
 /* A certificate without fault is out of date by a wrong clock. */
 static const char *print_clock(int error, char *out, size_t size)
@@ -125,9 +142,9 @@ int conn_verify(int ok, X509_STORE_CTX *store)
     }
     if (X509_STORE_CTX_get_error_depth(store) != 0)
         return 1;
-    if (o->allowed_hostname != NULL && !cert_is_for(x, o->allowed_hostname))
+    if (o->allowed_hostname != NULL && !is_allowed(x, o->allowed_hostname, cert_is_for))
         snprintf(t->why, sizeof(t->why), "the certificate is not valid for the allowed host name %s", o->allowed_hostname);
-    else if (o->allowed_cn != NULL && (!common_name(x, name, sizeof(name)) || strcmp(name, o->allowed_cn) != 0))
+    else if (o->allowed_cn != NULL && !is_allowed(x, o->allowed_cn, has_common_name))
         snprintf(t->why, sizeof(t->why), "the common name of the certificate is not the allowed name %s", o->allowed_cn);
     else
         return 1;

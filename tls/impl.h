@@ -58,6 +58,8 @@ bool cert_in_date(const char *path, const X509 *x, char *text, size_t size);
 /* ---- policy.c ---- */
 int policy_read_crls(const char *path, STACK_OF(X509_CRL) **ret_crls, char *text, size_t size);
 bool policy_is_revoked(const STACK_OF(X509_CRL) *crls, X509 *x); /* crls NULL: nothing is */
+/* Takes the next name of a list of allowed names, and sets *at to NULL behind the last. False: the name is not valid. */
+bool policy_next_name(const char **at, char name[TLS_NAME_MAX_BYTES]);
 int policy_use_ciphers(SSL_CTX *ctx, const char *names, char *text, size_t size);
 
 /* ---- conn.c ---- */

@@ -1,4 +1,4 @@
-/* What an operator may narrow: certificates that were revoked, and cipher suites. */
+/* What an operator may narrow: certificates that were revoked, allowed names, and cipher suites. */
 #include "tls/impl.h"
 
 #include <errno.h>
@@ -64,6 +64,36 @@ bool policy_is_revoked(const STACK_OF(X509_CRL) *crls, X509 *x)
             return true;
     }
     return false;
+}
+
+/* ---- allowed names ---- */
+
+bool policy_next_name(const char **at, char name[TLS_NAME_MAX_BYTES])
+{
+    const char *s = *at;
+    size_t len = 0;
+
+    for (; *s != '\0' && *s != ','; s++, len++) {
+        if (s[0] == '\\' && (s[1] == ',' || s[1] == '\\'))
+            s++;
+        if (len < TLS_NAME_MAX_BYTES)
+            name[len] = *s;
+    }
+    *at = *s == ',' ? s + 1 : NULL;
+    if (len == 0 || len >= TLS_NAME_MAX_BYTES)
+        return false;
+    name[len] = '\0';
+    return true;
+}
+
+bool tls_names_are_valid(const char *list)
+{
+    char name[TLS_NAME_MAX_BYTES];
+
+    while (list != NULL)
+        if (!policy_next_name(&list, name))
+            return false;
+    return true;
 }
 
 /* ---- cipher suites ---- */

@@ -45,8 +45,8 @@ struct tls_options {
     const char *cipher_suites;        /* comma-separated, by the standard's names (TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256); NULL or
                                        * empty: OpenSSL's choice */
     const char *min_version, *max_version; /* "TLS1.2" or "TLS1.3", in any letter case; NULL: 1.2, OpenSSL's newest */
-    const char *allowed_hostname;     /* the other side's certificate must have this name; NULL: any */
-    const char *allowed_cn;           /* ... this common name */
+    const char *allowed_hostname;     /* the other side's certificate must have one of these names; NULL: any */
+    const char *allowed_cn;           /* ... one of these common names. Both are lists, see tls_names_are_valid() */
     bool client_cert_auth;            /* a server wants a certificate of its clients; so it does with a ca_file, as etcd has it */
     bool trust_any_server;            /* a client takes every certificate (of peers that have made their own) */
     bool http2;                       /* ALPN h2 and http/1.1 */
@@ -54,6 +54,11 @@ struct tls_options {
     void (*report)(void *ctx, enum tls_report what, const char *text);
     void *ctx;
 };
+
+/* A list of allowed names has commas between them; within a name, "\," is a comma and "\\" a backslash. False: one of the names
+ * is empty or has TLS_NAME_MAX_BYTES or more. */
+#define TLS_NAME_MAX_BYTES 256
+bool tls_names_are_valid(const char *list);
 
 /* Reads all files. -EINVAL: a file is not what it should be; else the errno of reading it; -ENOMEM. ret_text says all. */
 int tls_context_open(const struct tls_options *options, struct tls_context **ret_context, char *ret_text, size_t text_size);

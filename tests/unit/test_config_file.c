@@ -181,8 +181,29 @@ static void wrong_ones_are_named_with_their_line(void **state)
         {"name: a\ndatadir: /d\n", "conf:2: unknown setting datadir: did you mean data-dir?"},
         {"peer-transport-security:\n  cert-fil: /d\n", "conf:2: unknown setting cert-fil: did you mean peer-cert-file?"},
         {"name: a\n\nelection-timeout: soon\n", "conf:3: --election-timeout: 'soon'"},
-        {"name: a\nelection-timeout: 8.0e+3\n", "conf:2: --election-timeout: '8.0e+3'"},
-        {"name: a\nname: b\n", "conf:2: duplicate setting name: already set in line 1"},
+        {"name: a\nelection-timeout: 1.5\n", "conf:2: --election-timeout: '1.5'"},
+        {"name: a\nName: b\n", "conf:2: duplicate setting Name: already set in line 1"},
+        {"client-transport-security:\n  only-friends: true\n", "conf:2: unknown setting only-friends in client-transport-security"},
+        {"client-transport-security:\n  name: a\n", "conf:2: unknown setting name in client-transport-security"},
+        {"client-transport-security:\n  peer-auto-tls: true\n", "conf:2: unknown setting peer-auto-tls in client-"},
+        {"x: &x {only-friends: }\npeer-transport-security: {<<: *x}\n", "conf:1: unknown setting only-friends in peer-"},
+        {"client-transport-securty:\n  allowed-cn: [a]\n", "conf:1: unknown setting client-transport-securty: did you mean client-t"},
+        {"client-transport-security:\nallowed-cn: [a]\n", "conf:2: allowed-cn must be indented below"},
+        {"ClientTLSInfo: {CRLFile: /l}\n", "conf:1: ClientTLSInfo is not supported"},
+        {"peer-transport-security:\n  allowed-cn: ['']\n", "conf:2: peer-cert-allowed-cn: the list contains an empty name"},
+        {"peer-trusted-ca-file: /a\npeer-cert-allowed-cn: a,,b\n", "conf:2: --peer-cert-allowed-cn: 'a,,b' contains a name that is empty"},
+        {"peer-transport-security:\n  allowed-cn: [a]\n  allowed-cn: []\n", "conf:3: duplicate setting allowed-cn: already set in line 2"},
+        {"peer-transport-security: {allowed-cn: [a]}\npeer-transport-security: {}\n", "conf:2: duplicate setting peer-transport-security"},
+        {"host-whitelist: a\n<<: {host-whitelist: '*'}\n", "conf:2: duplicate setting host-whitelist: already set in line 1; put <<"},
+        {"name: a\n---\nhost-whitelist: a\n", "conf:3: host-whitelist is behind ---"},
+        {"client-transport-security:\n  allowed-cn: [a]\n", "conf:2: --client-cert-allowed-cn needs --trusted-ca-file"},
+        {"discovery-config:\n  client:\n    endpoints: [http://h:1]\n", "conf:3: --discovery-endpoints: discovery services are not"},
+        {"<<: *a\n", "conf:1: the alias *a has no anchor"},
+        {"&a {<<: *a}\n", "conf:1: the alias *a is inside its own anchor"},
+        {"<<: a\n", "conf:1: << needs a section"},
+        {"name: !!binary '*'\n", "conf:1: the value with the tag !!binary is not base64"},
+        {"a: &a {<<: [{}, {}, {}]}\nb: &b {<<: [*a, *a, *a, *a, *a, *a]}\nc: &c {<<: [*b, *b, *b, *b, *b, *b]}\n"
+         "d: &d {<<: [*c, *c, *c, *c, *c, *c]}\n<<: [*d, *d, *d, *d, *d, *d]\n", "too many settings or merges"},
         {"name: a\n\tdata-dir: /d\n", "conf:2: the line is indented by a tab"},
         {"name: a\ndata-dir: /d\xe9t\xe9\n", "conf:2: invalid character"},
         {"name: \xe2\x80\x9cinfra0\xe2\x80\x9d\n", "conf:1: name: "},
@@ -246,6 +267,36 @@ static void what_a_file_leaves_without_effect_is_named(void **state)
     unsetenv("ETCD_CONFIG_FILE");
 }
 
+static void a_restriction_is_obeyed_or_refused(void **state)
+{
+    struct fixture *f = *state;
+    char *argv[] = {"--config-file", f->path, "--client-cert-auth"};
+
+    assert_int_equal(parse(f, "trusted-ca-file: /a\n"), 0);
+    config_fini(&f->c);
+    assert_int_equal(config_parse(3, argv, &f->c, f->text, sizeof(f->text)), -EINVAL);
+    assert_non_null(strstr(f->text, "--client-cert-auth would be ignored"));
+    setenv("ETCD_HOST_WHITELIST", "a", 1);
+    assert_int_equal(parse(f, "name: a\n"), -EINVAL);
+    assert_non_null(strstr(f->text, "ETCD_HOST_WHITELIST would be ignored"));
+    assert_int_equal(parse(f, "host-whitelist: a\n"), 0);
+    config_fini(&f->c);
+    unsetenv("ETCD_HOST_WHITELIST");
+    setenv("ETCD_PEER_CERT_ALLOWED_CNS", "a", 1);
+    assert_int_equal(config_parse(0, argv, &f->c, f->text, sizeof(f->text)), -EINVAL);
+    assert_non_null(strstr(f->text, "did you mean ETCD_PEER_CERT_ALLOWED_CN?"));
+    unsetenv("ETCD_PEER_CERT_ALLOWED_CNS");
+
+    assert_int_equal(parse(f, "client-transport-security: {trusted-ca-file: /a, allowed-cn: [a]}\n"), 0);
+    assert_int_equal(config_tls_check(&f->c, f->text, sizeof(f->text)), -EINVAL);
+    assert_non_null(strstr(f->text, "--client-cert-allowed-cn cannot be enforced"));
+    config_fini(&f->c);
+    assert_int_equal(parse(f, "listen-client-urls: https://h:1,http://h:2\n"
+                              "client-transport-security: {auto-tls: true, trusted-ca-file: /a, allowed-cn: [a]}\n"), 0);
+    assert_true(notes(&f->c, "http://h:2 has no TLS") && !notes(&f->c, "https://h:1 has"));
+    config_fini(&f->c);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -253,6 +304,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(as_other_systems_save_it_it_is_the_same, set_up, tear_down),
         cmocka_unit_test_setup_teardown(json_and_other_spellings_are_the_same, set_up, tear_down),
         cmocka_unit_test_setup_teardown(wrong_ones_are_named_with_their_line, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_restriction_is_obeyed_or_refused, set_up, tear_down),
         cmocka_unit_test_setup_teardown(what_a_file_leaves_without_effect_is_named, set_up, tear_down),
     };
 

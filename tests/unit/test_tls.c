@@ -354,6 +354,13 @@ static const struct refusal refusals[] = {
     {.name = "host not allowed", .server_wants = true, .client = {.cn = "client", .names = "DNS:two.example.org"},
      .allowed_hostname = "one.example.org", .server_why = "not valid for the allowed host name one.example.org", .client_why = ""},
     {.name = "allowed name", .server_wants = true, .client = {.cn = "root"}, .allowed_cn = "root"},
+    {.name = "last of a list", .server_wants = true, .client = {.cn = "b"}, .allowed_cn = "a,b"},
+    {.name = "host of a list", .server_wants = true, .client = {.cn = "c", .names = "DNS:b"}, .allowed_hostname = "a,b,c"},
+    {.name = "name with a comma", .server_wants = true, .client = {.cn = "Doe, J"}, .allowed_cn = "a,Doe\\, J"},
+    {.name = "half a name", .server_wants = true, .client = {.cn = "Doe"}, .allowed_cn = "a,Doe\\, J",
+     .server_why = "not the allowed name", .client_why = ""},
+    {.name = "the list as a name", .server_wants = true, .client = {.cn = "a,b"}, .allowed_cn = "a,b",
+     .server_why = "not the allowed name", .client_why = ""},
     {.name = "name not allowed", .server_wants = true, .client = {.cn = "toor"}, .allowed_cn = "root",
      .server_why = "the common name of the certificate is not the allowed name root", .client_why = ""},
 };

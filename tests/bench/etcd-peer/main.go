@@ -31,7 +31,12 @@ func main() {
 	client := flag.String("listen-client-urls", "http://127.0.0.1:2379", "")
 	peer := flag.String("listen-peer-urls", "http://127.0.0.1:2380", "")
 	advertised := flag.String("initial-advertise-peer-urls", "", "")
+	settingsOf := flag.String("print-settings", "", "print the settings of this configuration file, and end")
 	flag.Parse()
+	if *settingsOf != "" {
+		printSettings(*settingsOf)
+		return
+	}
 	cfg.ListenClientUrls, cfg.AdvertiseClientUrls = urls(*client), urls(*client)
 	cfg.ListenPeerUrls, cfg.AdvertisePeerUrls = urls(*peer), urls(*peer)
 	if *advertised != "" {

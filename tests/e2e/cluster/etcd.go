@@ -18,23 +18,30 @@ type Etcd struct {
 	proc     *process
 }
 
-// StartEtcd builds and starts tests/bench/etcd-peer; COMPARE_ETCD is one that is built.
-func StartEtcd(t testing.TB) *Etcd {
+// EtcdProgram builds tests/bench/etcd-peer; COMPARE_ETCD is one that is built.
+func EtcdProgram(t testing.TB) string {
 	t.Helper()
-	dir := TempDir(t)
-	e := &Etcd{Endpoint: fmt.Sprint("127.0.0.1:", FreePort(t)), t: t, program: os.Getenv("COMPARE_ETCD")}
-	if e.program == "" {
-		e.program = filepath.Join(dir, "etcd-peer")
+	program := os.Getenv("COMPARE_ETCD")
+	if program == "" {
+		program = filepath.Join(TempDir(t), "etcd-peer")
 		compiler := os.Getenv("GO") // as ./check has it
 		if compiler == "" {
 			compiler = "/usr/lib/go-1.23/bin/go"
 		}
-		build := exec.Command(compiler, "build", "-o", e.program, ".")
+		build := exec.Command(compiler, "build", "-o", program, ".")
 		build.Dir = filepath.Join(Top(), "tests/bench/etcd-peer")
 		if out, err := build.CombinedOutput(); err != nil {
 			t.Fatalf("building etcd: %v\n%s", err, out)
 		}
 	}
+	return program
+}
+
+// StartEtcd starts the program of EtcdProgram.
+func StartEtcd(t testing.TB) *Etcd {
+	t.Helper()
+	dir := TempDir(t)
+	e := &Etcd{Endpoint: fmt.Sprint("127.0.0.1:", FreePort(t)), t: t, program: EtcdProgram(t)}
 	e.args = []string{"--data-dir", filepath.Join(dir, "etcd"), "--listen-client-urls", "http://" + e.Endpoint,
 		"--listen-peer-urls", fmt.Sprint("http://127.0.0.1:", FreePort(t))}
 	t.Cleanup(func() { e.proc.kill() })
