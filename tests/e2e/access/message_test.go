@@ -2,6 +2,7 @@ package access
 
 import (
 	"context"
+	"strconv"
 
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/encoding/protowire"
@@ -70,4 +71,24 @@ func open(ctx context.Context, conn *grpc.ClientConn, method string, request mes
 func receive(stream grpc.ClientStream) (answer []byte, err error) {
 	err = stream.RecvMsg(&answer)
 	return answer, err
+}
+
+func (m message) json() map[string]any {
+	out := map[string]any{}
+	for _, f := range m {
+		switch v := f.value.(type) {
+		case string:
+			out[f.name] = []byte(v)
+		case int64:
+			out[f.name] = strconv.FormatInt(v, 10)
+		case message:
+			out[f.name] = v.json()
+			if f.name == "compare" || f.name == "success" || f.name == "failure" { // the repeated fields of Txn
+				out[f.name] = []any{v.json()}
+			}
+		default:
+			out[f.name] = v
+		}
+	}
+	return out
 }
