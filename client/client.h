@@ -134,6 +134,9 @@ int64_t client_maintain(struct client *c, const struct socket_maintain *maintain
 /* Tells the node what a mount says of itself, and after each reconnect the same again. Nobody answers. Only to nodes of 0.3 or
  * later: others would end the connection. -ENOMEM. */
 int client_tell_mount(struct client *c, const struct socket_mount *mount);
+/* Tells the node that the API server runs, and which of its budgets are used up. Nothing is sent without a connection. Only to
+ * nodes of 0.4 or later: others would end the connection. */
+void client_tell_api(struct client *c, const char *budgets);
 /* Whether on_revision() is to come for each new revision, as it does without this. If not, it comes with other answers, and for a
  * new epoch; then only to nodes of 0.3 or later, as above. If so, somebody listens all the time, see client_listens(). */
 void client_want_notices(struct client *c, bool wanted);

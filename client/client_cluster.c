@@ -77,6 +77,15 @@ int client_tell_mount(struct client *c, const struct socket_mount *mount)
     return 0;
 }
 
+void client_tell_api(struct client *c, const char *budgets)
+{
+    if (c->state != CLIENT_READY)
+        return;
+    socket_frame(&c->out, SOCKET_API, 0, slice_make(budgets, strnlen(budgets, SOCKET_API_MAX_BYTES)));
+    c->broken = c->broken || bytes_status(&c->out) < 0;
+    client_arm(c, 0);
+}
+
 void client_want_notices(struct client *c, bool wanted)
 {
     c->watched = wanted;

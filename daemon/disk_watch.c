@@ -35,6 +35,8 @@ struct disk_watch {
     pthread_t thread;
     int stop_fd;
     struct same call; /* the oldest of the log */
+    struct same beat; /* of the loop */
+    bool loop_stalls;
     struct asleep threads;
     const char *told; /* the directory that was named; NULL: all is well */
     uint64_t told_ms;
@@ -84,6 +86,18 @@ static void tell(struct disk_watch *w, uint64_t waits_ms, bool in_log)
     atomic_store(&w->waits_ms, w->told != NULL ? waits_ms : 0);
 }
 
+static void look_at_loop(struct disk_watch *w, uint64_t passed_ms)
+{
+    const bool stalled = w->loop_stalls;
+
+    note(&w->beat, w->o.beats != NULL ? atomic_load(w->o.beats) : 0, passed_ms);
+    w->loop_stalls = w->beat.ms >= 2 * DISK_WATCH_TELL_MS; /* If the disk is the cause, that is told first. */
+    if (w->loop_stalls && !stalled)
+        log_warn(w->o.logger, "the node's event loop has stalled for %" PRIu64 " s", w->beat.ms / 1000);
+    else if (!w->loop_stalls && stalled)
+        log_info(w->o.logger, "the node's event loop no longer stalls");
+}
+
 /* The loop accepts within a turn. Who waits there at two looks is not accepted. */
 static void answer(struct disk_watch *w)
 {
@@ -93,9 +107,12 @@ static void answer(struct disk_watch *w)
 
     pthread_mutex_lock(&w->mutex);
     listener.fd = w->listener;
-    waits = w->told != NULL && w->listener >= 0 && poll(&listener, 1, 0) == 1;
+    waits = (w->told != NULL || w->loop_stalls) && w->listener >= 0 && poll(&listener, 1, 0) == 1;
     if (waits && w->unanswered) {
-        snprintf(text, sizeof(text), "the disk of %s has not finished a write for %" PRIu64 " s", w->told, w->told_ms / 1000);
+        if (w->told != NULL)
+            snprintf(text, sizeof(text), "the disk of %s has not finished a write for %" PRIu64 " s", w->told, w->told_ms / 1000);
+        else
+            snprintf(text, sizeof(text), "the node's event loop has stalled for %" PRIu64 " s", w->beat.ms / 1000);
         socket_refuse_all(w->listener, w->path, text);
     }
     w->unanswered = waits;
@@ -121,6 +138,7 @@ static void *watch(void *arg)
             tell(w, w->call.ms, true);
         else
             tell(w, threads_ms, false);
+        look_at_loop(w, passed_ms);
         answer(w);
     }
     return NULL;

@@ -20,6 +20,7 @@ struct disk_watch_options {
     const char *dir, *log_dir;      /* the node's, and that of its log */
     const struct disk_meter *meter; /* of the log */
     const struct logger *logger;
+    const atomic_uint_fast64_t *beats; /* of the loop (pulse.h), which is reported too if it stands still; may be NULL */
 };
 
 int disk_watch_start(const struct disk_watch_options *options, struct disk_watch **ret_watch);

@@ -27,6 +27,7 @@
 #include "raft/node.h"
 #include "net/peer_frame.h"
 #include "daemon/publish.h"
+#include "daemon/pulse.h"
 #include "daemon/socket_server.h"
 #include "daemon/spare.h"
 #include "net/stream.h"
@@ -63,6 +64,7 @@ struct program {
     struct node *node;
     struct disk disk;
     struct disk_watch *watch;
+    struct pulse pulse;
     enum phase phase;
     int ready_fd; /* -1: told, or nobody asks */
     struct kept kept;
@@ -407,6 +409,7 @@ static void close_all(struct program *p)
     socket_server_close(p->server); /* after the node: it sends what the node has ended */
     env_uv_close(p->env);
     certificates_close(&p->certificates);
+    pulse_close(&p->pulse);
     uv_close((uv_handle_t *)&p->term, NULL);
     uv_close((uv_handle_t *)&p->interrupt, NULL);
     uv_close((uv_handle_t *)&p->prepare, NULL);
@@ -519,7 +522,7 @@ static int say(struct program *p, int rc, const char *text)
 
 static int watch_disk(struct program *p)
 {
-    struct disk_watch_options options = {.meter = disk_posix_meter(&p->disk), .logger = &p->logger};
+    struct disk_watch_options options = {.meter = disk_posix_meter(&p->disk), .logger = &p->logger, .beats = &p->pulse.beats};
     char link[PATH_MAX], dir[PATH_MAX], log_dir[PATH_MAX];
 
     snprintf(link, sizeof(link), "%s/raft", p->config->data_dir); /* --wal-dir makes it a link */
@@ -817,6 +820,7 @@ int node_main(const struct config *c)
         _exit(status_of(say(p, rc, "")));
     uv_prepare_start(&p->prepare, on_prepare);
     certificates_start(&p->loop, c, &p->certificates);
+    pulse_start(&p->pulse, &p->loop, p->node, p->server, &p->logger);
     log_info(&p->logger, "started member '%s': peer URLs %s, socket %s", c->name, c->listen_peer.text, c->socket_path);
     rc = node_start(p->node); /* on_fatal has told why */
     if (rc == 0)

@@ -25,6 +25,8 @@ struct socket_conn {
     struct list requests;
     size_t n_requests, request_bytes;
     struct socket_mounted *mounted; /* NULL: it is no mount, or has not said so yet */
+    uint64_t api_ms; /* when it has reported as an API server; 0: never */
+    char api_budgets[SOCKET_API_MAX_BYTES + 1];
     struct list link;  /* server.conns */
     struct list dirty; /* server.dirty, while something is to be sent */
 };
@@ -85,6 +87,10 @@ bool socket_has_room(const struct socket_conn *c, size_t bytes);
 /* ---- socket_cluster.c ---- */
 int socket_take_cluster(struct socket_conn *c, const struct socket_head *head, struct slice payload);
 void socket_cluster_cancel(struct socket_request *r);
+
+/* ---- socket_api.c ---- */
+int socket_take_api(struct socket_conn *c, struct slice payload);
+const char *socket_api_budgets(const struct socket_server *s); /* those that are used up; "": none */
 
 /* ---- socket_mount.c ---- */
 struct socket_mounted { /* what a mount has said of itself */

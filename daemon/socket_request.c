@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/monotonic.h"
 #include "daemon/socket_impl.h"
 
 /* ---- request structures ---- */
@@ -279,9 +280,13 @@ int socket_take_frame(struct socket_conn *c, const struct socket_head *head, str
     case SOCKET_BARRIER:
         return payload.len == 0 ? take_barrier(c, head->tag) : -EBADMSG;
     case SOCKET_STATUS:
+        if (c->api_ms != 0) /* An API server reports only after an answer, so it is not to blame if this node was paused. */
+            c->api_ms = monotonic_ms();
         return payload.len == 0 ? take_status(c, head->tag) : -EBADMSG;
     case SOCKET_MOUNT:
         return socket_take_mount(c, payload);
+    case SOCKET_API:
+        return socket_take_api(c, payload);
     case SOCKET_NOTICES:
         return take_notices(c, payload);
     default:

@@ -65,4 +65,8 @@ void socket_json_text(struct bytes *out, struct slice text);
  * again. */
 void socket_refuse_all(int listener, const char *path, const char *text);
 
+#define SOCKET_STALL_MS 5000 /* Applying, or a loop, that is overdue by this much has stalled. */
+/* For how long a connected API server has not reported, if it has stalled; else 0. */
+uint64_t socket_server_api_silent_ms(const struct socket_server *s);
+
 #endif

@@ -109,6 +109,18 @@ void socket_status_json(struct socket_server *s, struct bytes *out)
     add(out, "\"disk_full\":%s,", st.disk_full ? "true" : "false");
     add_number(out, "readers_pinning", st.readers_pinning);
     add_number(out, "slow_applies_total", st.slow_applies);
+    add_number(out, "apply_stalls_ms", st.applying_ms >= SOCKET_STALL_MS ? st.applying_ms : 0);
+    add_number(out, "api_silent_ms", socket_server_api_silent_ms(s));
+    add(out, "\"api_budgets\":");
+    add_text(out, socket_api_budgets(s));
+    bytes_u8(out, ',');
+    add_number(out, "puts_total", st.totals.puts);
+    add_number(out, "deletes_total", st.totals.deletes);
+    add_number(out, "txns_total", st.totals.txns);
+    add_number(out, "leases_granted_total", st.totals.leases_granted);
+    add_number(out, "leases_revoked_total", st.totals.leases_revoked);
+    add_number(out, "leases_expired_total", st.totals.leases_expired);
+    add_number(out, "leases_renewed_total", st.totals.leases_renewed);
     add_number(out, "oldest_reader_ms", st.oldest_reader_ms);
     add_number(out, "checkpoint_index", st.checkpoint.index);
     add_number(out, "checkpoint_bytes", st.checkpoint.bytes);

@@ -16,6 +16,7 @@
 #include "store/command.h"
 
 #define SOCKET_VERSION 1
+#define SOCKET_API_MAX_BYTES 200
 #define SOCKET_HEAD_BYTES 16
 #define SOCKET_FRAME_MAX_BYTES (COMMAND_MAX_BYTES + 4096) /* an answer can be larger: see below */
 #define SOCKET_ANSWER_MAX_BYTES (64 * 1024 * 1024)        /* a txn's answer with ranges in it */
@@ -42,6 +43,7 @@ enum socket_type {           /* from      legal replies */
     SOCKET_MAINTAIN_DONE = 19,   /* node */
     SOCKET_MOUNT = 20,           /* client    none */
     SOCKET_NOTICES = 21,         /* client    none; payload: one byte, whether it wants each notice at once */
+    SOCKET_API = 22,             /* client    none; payload: the names of the API server's budgets that are used up */
 };
 
 struct socket_hello {

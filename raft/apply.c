@@ -43,6 +43,7 @@ struct apply_job {
     struct bytes bodies;
     struct lease_event *lease_events;
     size_t n_lease_events, lease_events_cap;
+    struct node_totals totals;
     int64_t revision; /* 0: nothing said one */
     int64_t compacted; /* 0: no compaction was among them */
     bool physical;     /* and a client waits for its removal */
@@ -162,6 +163,38 @@ static int note_leases(struct apply_job *job, uint64_t index, const struct comma
     }
 }
 
+static void count_ops(struct node_totals *t, const struct txn_result *txn)
+{
+    for (size_t i = 0; txn != NULL && txn->ops != NULL && i < txn->n_ops; i++) {
+        t->puts += txn->ops[i].kind == OP_PUT;
+        t->deletes += txn->ops[i].kind == OP_DELETE;
+        if (txn->ops[i].kind == OP_TXN)
+            count_ops(t, txn->ops[i].txn);
+    }
+}
+
+static void count_command(struct node_totals *t, uint16_t kind, const struct result *result)
+{
+    t->puts += kind == COMMAND_PUT;
+    t->deletes += kind == COMMAND_DELETE_RANGE;
+    t->txns += kind == COMMAND_TXN;
+    t->leases_granted += kind == COMMAND_LEASE_GRANT;
+    t->leases_revoked += kind == COMMAND_LEASE_REVOKE || kind == COMMAND_LEASE_EXPIRE;
+    t->leases_expired += kind == COMMAND_LEASE_EXPIRE;
+    if (kind == COMMAND_TXN)
+        count_ops(t, &result->txn);
+}
+
+static void add_totals(struct node_totals *sum, const struct node_totals *more)
+{
+    sum->puts += more->puts;
+    sum->deletes += more->deletes;
+    sum->txns += more->txns;
+    sum->leases_granted += more->leases_granted;
+    sum->leases_revoked += more->leases_revoked;
+    sum->leases_expired += more->leases_expired;
+}
+
 /* The command itself, and its answer where a session or a client of this node wants one. */
 static int apply_fresh(struct apply_job *job, struct store_batch *b, const struct job_entry *e, uint32_t position,
                        const struct command *cmd)
@@ -176,6 +209,7 @@ static int apply_fresh(struct apply_job *job, struct store_batch *b, const struc
         return rc;
     job->revision = result.revision;
     if (result.status == STATUS_OK) {
+        count_command(&job->totals, cmd->kind, &result);
         rc = note_leases(job, e->index, cmd);
         if (rc < 0)
             return rc;
@@ -399,6 +433,7 @@ static void job_finish(struct node *n)
         removal_compacted(n, job->compacted, job->physical);
     if (news)
         n->revision = job->revision;
+    add_totals(&n->totals, &job->totals);
     leases_applied(n, job->lease_events, job->n_lease_events);
     if (job->members_changed && (rc = members_load(n)) < 0) {
         node_fail(n, rc, "cannot read the members from the store: %s", strerror(-rc));
@@ -426,6 +461,7 @@ static void job_done(struct work *w)
 static int fill(struct node *n, struct apply_job *job, uint64_t index, uint64_t until)
 {
     job->n_entries = job->n_answers = job->n_lease_events = 0;
+    job->totals = (struct node_totals){0};
     job->revision = 0;
     job->members_changed = job->physical = false;
     job->version = 0;

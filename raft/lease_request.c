@@ -151,6 +151,7 @@ static void confirm(struct node *n, struct node_lease *q)
     if (l == NULL || l->expiring || !q->prolong)
         return;
     prolong(n, q->id);
+    n->totals.leases_renewed++;
     if (l->noted_s != 0 || l->note_index != 0)
         l->clear = n->leases.clear_wanted = true;
 }

@@ -415,6 +415,8 @@ void node_status(const struct node *n, struct node_status *ret_status)
     s.readers_pinning = n->readers.pinned;
     s.oldest_reader_ms = n->readers.oldest_ms;
     s.slow_applies = n->slow_applies;
+    s.totals = n->totals;
+    s.applying_ms = n->apply_out ? node_now(n) - n->apply_began_ms : 0;
     s.proposals_waiting = n->proposals.count;
     s.barriers_waiting = n->reads.count;
     *ret_status = s;

@@ -235,7 +235,14 @@ void node_checkpoint_cancel(struct node *n);
 /* Asks the leader (this node) to hand over; best effort, ends by itself within an election timeout. */
 void node_transfer(struct node *n);
 
+/* Since the process started. Puts and deletes include those in transactions. */
+struct node_totals {
+    uint64_t puts, deletes, txns, leases_granted, leases_revoked, leases_expired, leases_renewed;
+};
+
 struct node_status {
+    struct node_totals totals;
+    uint64_t applying_ms; /* for which the present job of applying has run; 0: there is none */
     uint64_t id, cluster_id, leader, term; /* leader 0: none known */
     uint64_t last_index, commit_index, applied_index, synced_index;
     uint64_t epoch;

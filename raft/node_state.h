@@ -353,6 +353,7 @@ struct node {
     uint64_t apply_began_ms, apply_took_ms;
     uint64_t apply_due_ms; /* committed entries wait until then (pace.c); 0: none do */
     size_t apply_most; /* entries at once: fewer when there was no room for more */
+    struct node_totals totals;
     uint64_t slow_applies; /* that were told of */
     uint64_t applied_index, applied_term;
     uint64_t replay_index; /* the log's last entry at the start */

@@ -1,6 +1,7 @@
 #include "sidecar/figures.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 /* Structures of nothing but 64-bit counters are added as such. */
@@ -62,6 +63,17 @@ int figures_add_app(struct figures *f, const struct app *app)
     if (feed_behind(app->feed) > f->slowest_behind)
         f->slowest_behind = feed_behind(app->feed);
     return add_methods(f, methods, n);
+}
+
+void figures_exhausted(const struct figures *f, const struct app *app, char *ret_text, size_t text_size)
+{
+    ret_text[0] = '\0';
+    for (unsigned b = 0; b < GRPC_BUDGETS; b++) {
+        const size_t at = strlen(ret_text);
+
+        if (f->grpc.budgets[b].exhausted != 0)
+            snprintf(ret_text + at, text_size - at, "%s%s", at != 0 ? ", " : "", grpc_budget_name(app->grpc, b));
+    }
 }
 
 int figures_add(struct figures *f, const struct figures *more)

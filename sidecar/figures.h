@@ -24,6 +24,8 @@ struct figures {
 void figures_fini(struct figures *f);
 /* What app's loop counts, added to f. */
 int figures_add_app(struct figures *f, const struct app *app);
+/* The names of the budgets that are used up, with commas; "" if there is none. */
+void figures_exhausted(const struct figures *f, const struct app *app, char *ret_text, size_t text_size);
 int figures_add(struct figures *f, const struct figures *more);
 
 #endif

@@ -228,9 +228,12 @@ static void store(struct app *app, struct bytes *out)
 {
     struct store_read *r = node_line_read(app->line);
     struct store_meta m;
+    uint64_t keys, dirs;
 
     if (r == NULL || store_read_meta(r, &m) < 0)
         return;
+    if (store_count(r, &keys, &dirs) == 0)
+        metrics_single(out, "etcd_debugging_mvcc_keys_total", "gauge", "Keys.", keys);
     /* What the quota limits: the file has free pages that are used again, and is compared with nothing. */
     metrics_single(out, "etcd_mvcc_db_total_size_in_bytes", "gauge",
                    "Size of keys, values and their history, which the quota limits.",
@@ -347,6 +350,12 @@ static void large_values(const struct app *app, struct bytes *out)
 
 static void services(const struct figures *f, struct bytes *out)
 {
+    uint64_t ranges = 0;
+
+    for (size_t i = 0; i < f->n_methods; i++)
+        if (f->methods[i].method == &kv_range || f->methods[i].method == &kv_range_stream)
+            ranges += f->methods[i].sums.by_code[GRPC_OK];
+    metrics_single(out, "etcd_mvcc_range_total", "counter", "Ranges answered.", ranges);
     metrics_single(out, "quorumfs_grpc_lock_waiters", "gauge", "Calls of Lock and Campaign that wait for their turn.",
                    f->turns);
     metrics_single(out, "quorumfs_grpc_keepalives_pending", "gauge", "LeaseKeepAlive requests in progress.",

@@ -164,6 +164,19 @@ static void consensus(const json_t *status, struct bytes *out)
            "Linearizable reads that failed: no leader, or timeout.");
 }
 
+static void changes(const json_t *status, struct bytes *out)
+{
+    number(status, out, "puts_total", "etcd_mvcc_put_total", "counter", "Puts applied.");
+    number(status, out, "deletes_total", "etcd_mvcc_delete_total", "counter", "Deletes applied.");
+    number(status, out, "txns_total", "etcd_mvcc_txn_total", "counter", "Transactions applied.");
+    number(status, out, "leases_granted_total", "etcd_debugging_lease_granted_total", "counter", "Leases granted.");
+    number(status, out, "leases_revoked_total", "etcd_debugging_lease_revoked_total", "counter", "Leases revoked or expired.");
+    number(status, out, "leases_expired_total", "etcd_debugging_server_lease_expired_total", "counter", "Leases expired.");
+    number(status, out, "leases_renewed_total", "etcd_debugging_lease_renewed_total", "counter", "Renewals as the leader.");
+    number(status, out, "peer_frames_dropped", "etcd_server_heartbeat_send_failures_total", "counter",
+           "Heartbeats and other messages to members that could not be sent.");
+}
+
 static void checkpoints(const json_t *status, struct bytes *out)
 {
     number(status, out, "checkpoint_index", "quorumfs_node_checkpoint_index", "gauge",
@@ -181,7 +194,12 @@ void metrics_node(struct slice json, struct bytes *out)
 {
     json_t *status = json.len > 0 ? json_loadb((const char *)json.data, json.len, 0, NULL) : NULL;
 
+    metrics_single(out, "quorumfs_node_responding", "gauge", "Whether the node has answered for this page.",
+                   json_is_object(status));
     if (json_is_object(status)) {
+        changes(status, out);
+        metrics_single(out, "quorumfs_node_apply_stall_seconds", "gauge", "How long applying has stalled.",
+                       number_of(status, "apply_stalls_ms") / 1000);
         consensus(status, out);
         checkpoints(status, out);
         metrics_single(out, "quorumfs_node_disk_full", "gauge", "Whether the node waits for free disk space.",

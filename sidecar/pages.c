@@ -79,6 +79,7 @@ static const struct check {
     [CHECK_SERIALIZABLE_READ] = {"serializable_read", true, true},
     [CHECK_LINEARIZABLE_READ] = {"linearizable_read", false, true},
     [CHECK_NON_LEARNER] = {"non_learner", false, true},
+    [CHECK_CLIENT_BUDGETS] = {"client_budgets", false, true},
 };
 
 const char *health_check_name(enum health_check check)
@@ -110,6 +111,18 @@ static const char *alarm_text(const struct alarm *alarms, size_t n, struct slice
     return NULL;
 }
 
+/* The other loops count as they did at the last sample. */
+static bool budget_is_used_up(const struct app *app)
+{
+    struct figures f = {.n_methods = 0};
+    char names[SOCKET_API_MAX_BYTES];
+
+    loops_sum(app, &f);
+    figures_exhausted(&f, app, names, sizeof names);
+    figures_fini(&f);
+    return names[0] != '\0';
+}
+
 /* What needs no answer from the node. */
 static void check_here(struct run *run, struct slice query)
 {
@@ -129,6 +142,8 @@ static void check_here(struct run *run, struct slice query)
                 run->wrong[CHECK_DATA_CORRUPTION] = "alarm activated: CORRUPT";
     }
     arena_fini(&arena);
+    if ((run->asked & 1u << CHECK_CLIENT_BUDGETS) != 0 && budget_is_used_up(app))
+        run->wrong[CHECK_CLIENT_BUDGETS] = "clients have used up a budget";
     if (app->learner)
         run->wrong[CHECK_NON_LEARNER] = "not supported for learner";
     if (!node_line_connected(app->line))
@@ -175,7 +190,7 @@ static void write_checks(const struct run *run, struct http_reply *reply)
         c->failing[type][i] = run->wrong[i] != NULL;
         if (run->wrong[i] != NULL)
             page_put(&reply->body, "[-]%s failed: %s\n", checks[i].name, run->wrong[i]);
-        else if (run->verbose || !all)
+        else if ((run->verbose || !all) && (i != CHECK_CLIENT_BUDGETS || run->asked == 1u << i)) /* as etcd's list */
             page_put(&reply->body, "[+]%s ok\n", checks[i].name);
     }
     reply->status = all ? 200 : 503;

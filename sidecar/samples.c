@@ -103,11 +103,27 @@ void samples_add(struct samples *s, uint64_t time_ms, const struct figures *f, s
     uv_mutex_unlock(&s->lock);
 }
 
+/* A node whose status has this figure takes reports. They also show it that this loop runs. */
+static void report(struct samples *s, struct slice json)
+{
+    static const char figure[] = "\"api_silent_ms\":";
+    struct client *client = node_line_client(s->app->line);
+    char budgets[SOCKET_API_MAX_BYTES];
+
+    if (client == NULL || json.len == 0 || memmem(json.data, json.len, figure, sizeof figure - 1) == NULL)
+        return;
+    figures_exhausted(&s->figures, s->app, budgets, sizeof budgets);
+    client_tell_api(client, budgets);
+    node_line_touch(s->app->line);
+}
+
 static void on_status(void *arg, uint16_t status, struct slice json)
 {
     struct samples *s = arg;
 
     s->asking = false;
+    if (status == STATUS_OK)
+        report(s, json);
     samples_add(s, wall_ms(), &s->figures, status == STATUS_OK ? json : slice_make(NULL, 0));
     figures_fini(&s->figures);
 }

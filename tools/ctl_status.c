@@ -556,6 +556,24 @@ static void check_node(struct report *r)
               "check for a hanging process; the store's file grows until it releases the snapshot");
 }
 
+static void check_stalls(struct report *r)
+{
+    const double apply_ms = figure_number(r->status, "apply_stalls_ms"), api_ms = figure_number(r->status, "api_silent_ms");
+    char text[300];
+
+    if (apply_ms != 0) {
+        snprintf(text, sizeof(text), "this node has been applying one batch of changes for %.0f s", apply_ms / 1000);
+        wrong(r, text, "check the node's disk ('iostat -x 1') and free memory; its writes and reads wait meanwhile");
+    }
+    if (api_ms != 0) {
+        snprintf(text, sizeof(text), "the API server of this node has stalled for %.0f s", api_ms / 1000);
+        wrong(r, text, "see whether quorumfs-grpc is stopped or waits for the disk. If you kill it, it is restarted");
+    } else if (*figure_text(r->status, "api_budgets") != '\0') {
+        snprintf(text, sizeof(text), "clients of this node have used up a budget: %.200s", figure_text(r->status, "api_budgets"));
+        wrong(r, text, "find the client in the node's log, or raise the limit (see 'Budgets' in grpc.md)");
+    }
+}
+
 static void print_members(struct ctl_out *o, const struct report *r)
 {
     ctl_out_text(o, "members    ");
@@ -642,6 +660,7 @@ static void print_five_lines(struct ctl *c, const json_t *status, uint64_t until
     check_certificates(&r, true);
     check_members(&r);
     check_node(&r);
+    check_stalls(&r);
     check_speed(&r);
     check_clocks(&r, false);
     check_certificates(&r, false);

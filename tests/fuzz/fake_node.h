@@ -380,6 +380,10 @@ void client_process(struct client *c)
 }
 
 /* This node tells of each revision, wanted or not. */
+void client_tell_api(struct client *c, const char *budgets)
+{
+}
+
 void client_want_notices(struct client *c, bool wanted)
 {
 }
