@@ -25,6 +25,7 @@
 #include "daemon/kept.h"
 #include "daemon/meters.h"
 #include "raft/node.h"
+#include "raft/rescue.h"
 #include "net/peer_frame.h"
 #include "daemon/publish.h"
 #include "daemon/pulse.h"
@@ -62,6 +63,7 @@ struct program {
     struct transport *transport;
     struct socket_server *server;
     struct node *node;
+    struct rescue *rescue; /* runs in place of the node, which is NULL then */
     struct disk disk;
     struct disk_watch *watch;
     struct pulse pulse;
@@ -88,6 +90,7 @@ static int status_of(int error)
     case -ENFILE:
     case -EAGAIN:
     case -ETIMEDOUT:
+    case -EBADE:
         return CHILD_EXIT_BROKEN;
     case -EIDRM:
         return CHILD_EXIT_REMOVED;
@@ -266,6 +269,8 @@ static void on_env_timer(void *ctx)
 {
     struct program *p = ctx;
 
+    if (p->rescue != NULL)
+        rescue_timer(p->rescue);
     if (p->node != NULL && p->phase < PHASE_QUIET)
         node_timer(p->node);
 }
@@ -273,7 +278,8 @@ static void on_env_timer(void *ctx)
 static int on_receive(void *ctx, uint64_t from, uint8_t type, struct slice payload)
 {
     struct program *p = ctx;
-    int rc = p->phase < PHASE_QUIET ? node_receive(p->node, from, type, payload) : 0;
+    int rc = p->rescue != NULL ? rescue_receive(p->rescue, from, type, payload) :
+             p->phase < PHASE_QUIET ? node_receive(p->node, from, type, payload) : 0;
 
     if (rc < 0)
         log_warn(&p->logger, "peer %016llx sent an invalid message of type %u: %s", (unsigned long long)from, type,
@@ -283,19 +289,32 @@ static int on_receive(void *ctx, uint64_t from, uint8_t type, struct slice paylo
 
 static void on_connected(void *ctx, uint64_t peer, uint32_t program)
 {
-    node_peer_runs(((struct program *)ctx)->node, peer, program);
-    node_peer_connected(((struct program *)ctx)->node, peer);
+    struct program *p = ctx;
+
+    if (p->rescue != NULL) {
+        rescue_peer_connected(p->rescue, peer, program);
+        return;
+    }
+    node_peer_runs(p->node, peer, program);
+    node_peer_connected(p->node, peer);
 }
 
 static void on_disconnected(void *ctx, uint64_t peer)
 {
-    node_peer_disconnected(((struct program *)ctx)->node, peer);
+    struct program *p = ctx;
+
+    if (p->rescue != NULL)
+        rescue_peer_disconnected(p->rescue, peer);
+    else
+        node_peer_disconnected(p->node, peer);
 }
 
 static uint32_t on_admit(void *ctx, uint64_t from, uint64_t instance, char *ret_text, size_t text_size)
 {
     struct program *p = ctx;
 
+    if (p->rescue != NULL)
+        return PEER_HELLO_OK; /* it knows no members, and takes nothing from them but a checkpoint of its own cluster */
     if (p->node == NULL || p->phase >= PHASE_QUIET) {
         snprintf(ret_text, text_size, "the receiving node is starting or stopping");
         return PEER_HELLO_BUSY;
@@ -364,6 +383,8 @@ static void on_fetched(void *ctx, int error)
 {
     struct program *p = ctx;
 
+    if (p->rescue != NULL)
+        rescue_fetched(p->rescue, error);
     if (p->node != NULL && p->phase < PHASE_QUIET)
         node_fetched(p->node, error);
 }
@@ -655,6 +676,9 @@ static int open_node(struct program *p, const char *store_dir)
         .removal_rows = c->removal_rows,
         .removal_pause_ms = c->removal_pause_ms,
         .warn_apply_ms = c->warn_apply_ms,
+        .scrub_bytes_per_s = NODE_SCRUB_BYTES_PER_S,
+        .scrub_rest_ms = NODE_SCRUB_REST_MS,
+        .compare_ms = NODE_COMPARE_MS,
         .store_dir = store_dir,
         .keep_store = keep_store,
         .keep_ctx = &p->kept,
@@ -686,6 +710,32 @@ static int open_node(struct program *p, const char *store_dir)
     if (config.kept_store_fd > 0)
         close(config.kept_store_fd);
     return rc < 0 ? say(p, rc, text) : 0;
+}
+
+/* Ends the process, which the supervisor starts again, when another member's checkpoint has arrived. A signal ends it at once:
+ * nothing is open that has to be closed. */
+static int run_rescue(struct program *p, const char *store_dir)
+{
+    const struct rescue_options options = {
+        .store_dir = store_dir,
+        .data_id = p->identity.data_id,
+        .ask_ms = p->config->election_ms,
+        .logger = &p->logger,
+        .ctx = p,
+        .done = on_replaced,
+    };
+    struct network network;
+    struct workers workers;
+    struct clock clock;
+    int rc;
+
+    env_uv_tables(p->env, &clock, &workers);
+    transport_table(p->transport, &network);
+    rc = rescue_open(&options, &clock, &network, &workers, &p->rescue);
+    if (rc < 0)
+        return say(p, rc, "");
+    uv_run(&p->loop, UV_RUN_DEFAULT);
+    _exit(CHILD_EXIT_AGAIN);
 }
 
 static int open_socket(struct program *p, const char *store_dir)
@@ -755,6 +805,8 @@ static int open_all(struct program *p)
         rc = join(p);
     if (rc == 0)
         rc = open_node(p, store_dir);
+    if (rc == -EREMOTE)
+        rc = run_rescue(p, store_dir);
     if (rc == 0 && p->forcing) {
         char text[LOG_LINE_BYTES] = "";
 

@@ -79,6 +79,7 @@ static void add_member(struct bytes *out, const struct node_member_status *m, co
         add_number(out, "stands_ms", m->stands_ms);
         add_number(out, "lag", st->last_index > m->match_index ? st->last_index - m->match_index : 0);
     }
+    add(out, "\"differs\":%s,", m->differs ? "true" : "false");
     add_version(out, "version", m->version);
     bytes_u8(out, '}');
 }
@@ -107,6 +108,11 @@ void socket_status_json(struct socket_server *s, struct bytes *out)
     add_number(out, "applied_index", st.applied_index);
     add_number(out, "log_first_index", st.log_first_index);
     add(out, "\"disk_full\":%s,", st.disk_full ? "true" : "false");
+    add(out, "\"damaged\":%s,\"last_damage\":", st.damage.step == DAMAGE_KEPT ? "true" : "false");
+    add_text(out, st.damage.last.text);
+    bytes_u8(out, ',');
+    add_number(out, "damage_found_total", st.damage.count);
+    add_number(out, "scrub_passes_total", st.scrub_passes);
     add_number(out, "readers_pinning", st.readers_pinning);
     add_number(out, "slow_applies_total", st.slow_applies);
     add_number(out, "apply_stalls_ms", st.applying_ms >= SOCKET_STALL_MS ? st.applying_ms : 0);

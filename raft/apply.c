@@ -16,6 +16,7 @@ struct job_entry {
     uint64_t index, term;
     enum log_entry_type type;
     size_t offset, len; /* in payloads */
+    uint64_t digest;    /* of all results up to this entry; from the worker */
 };
 
 struct job_answer {
@@ -99,6 +100,7 @@ void apply_fini(struct node *n)
 static const char *error_text(int error)
 {
     return error == -EFBIG     ? "the store has no address space left" :
+           error == -EUCLEAN   ? "a row is damaged or missing" :
            error == -EOVERFLOW ? "it is too large for one transaction" : strerror(-error);
 }
 
@@ -342,8 +344,12 @@ static void run_entries(struct apply_job *job)
     if (rc == 0) {
         store_batch_keep(b, job->keep);
         store_batch_deliver(b, job->member_id);
-        for (size_t i = 0; i < job->n_entries && rc == 0; i++)
+        if (store_batch_applied(b) + 1 < job->entries[0].index) /* a damaged header has led LMDB to an older snapshot */
+            rc = job_fail(job, -EUCLEAN, job->entries[0].index, "the store has lost earlier entries");
+        for (size_t i = 0; i < job->n_entries && rc == 0; i++) {
             rc = apply_entry(job, b, &job->entries[i]);
+            job->entries[i].digest = store_batch_digest(b);
+        }
         if (rc == 0)
             rc = store_batch_compact(b, 0, &job->more_removal);
         if (rc == 0)
@@ -418,6 +424,10 @@ static void job_finish(struct node *n)
         node_disk_full(n, MAP_FULL_FOR_STORE);
         return;
     }
+    if (job->error == -EUCLEAN) {
+        repair_unreadable(n, job->text);
+        return;
+    }
     if (job->error < 0) {
         node_fail(n, job->error, "%s", job->text);
         return;
@@ -426,6 +436,8 @@ static void job_finish(struct node *n)
     n->apply_most = n->apply_most < NODE_APPLY_ENTRIES / 2 ? 2 * n->apply_most : NODE_APPLY_ENTRIES;
     n->store_short = job->is_short;
     checkpoints_applied(n, job->n_entries, job->payloads.len);
+    for (size_t i = 0; i < job->n_entries; i++)
+        agreement_applied(n, job->entries[i].index, job->entries[i].digest);
     n->applied_index = last->index;
     n->applied_term = last->term;
     n->removal.more = job->more_removal;
@@ -436,6 +448,8 @@ static void job_finish(struct node *n)
     add_totals(&n->totals, &job->totals);
     leases_applied(n, job->lease_events, job->n_lease_events);
     if (job->members_changed && (rc = members_load(n)) < 0) {
+        if (rc == -EUCLEAN)
+            repair_unreadable(n, "the members cannot be read");
         node_fail(n, rc, "cannot read the members from the store: %s", strerror(-rc));
         return;
     }
@@ -480,7 +494,7 @@ static int fill(struct node *n, struct apply_job *job, uint64_t index, uint64_t 
             return rc;
         if (job->n_entries > 0 && job->payloads.len + e.payload.len > NODE_APPLY_BYTES)
             break;
-        *to = (struct job_entry){e.index, e.term, e.type, job->payloads.len, e.payload.len};
+        *to = (struct job_entry){e.index, e.term, e.type, job->payloads.len, e.payload.len, 0};
         bytes_append(&job->payloads, e.payload);
         arena_reset(&n->send_arena);
         job->n_entries++;
@@ -504,6 +518,22 @@ int apply_other_fill(struct node *n, struct apply_job *job, struct store *to, ui
     job->member_id = 0; /* no command's origin */
     if (rc == 0)
         *ret_last = from + job->n_entries;
+    return rc;
+}
+
+int apply_again(struct node *n, uint64_t from, uint64_t until)
+{
+    struct apply_job *job = n->job;
+    int rc = 0;
+
+    job->store = n->store;
+    job->member_id = 0;
+    for (; rc == 0 && from < until; from += job->n_entries) {
+        rc = fill(n, job, from + 1, until);
+        if (rc < 0)
+            return rc == -EUCLEAN ? -EIO : rc; /* it is the log that is damaged, not the store */
+        rc = apply_other_run(job);
+    }
     return rc;
 }
 

@@ -9,6 +9,8 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "store/scrub.h"
+
 int checkpoints_init(struct node *n)
 {
     struct checkpoints *c = calloc(1, sizeof *c);
@@ -66,6 +68,11 @@ void checkpoints_applied(struct node *n, uint64_t entries, uint64_t bytes)
     n->checkpoints->log_bytes += bytes + entries * 32; /* a record's head */
 }
 
+static bool is_checking(const struct checkpoints *c)
+{
+    return c->phase == CP_SCRUBBING || c->phase == CP_VERIFYING;
+}
+
 void checkpoints_status(const struct node *n, struct node_checkpoint_status *ret_status)
 {
     const struct checkpoints *c = n->checkpoints;
@@ -77,7 +84,7 @@ void checkpoints_status(const struct node *n, struct node_checkpoint_status *ret
         .made = c->made,
         .failed = c->failed,
         .error = c->error,
-        .running = c->phase != CP_IDLE,
+        .running = c->phase != CP_IDLE && !is_checking(c),
     };
 }
 
@@ -138,6 +145,12 @@ static bool take_requests(struct checkpoints *c, bool *ret_defragment)
 
 static void begin(struct node *n, bool defragment);
 
+/* Whether a node that stops writes one more. */
+static bool wants_last(const struct node *n)
+{
+    return (n->applied_index > n->checkpoints->index || n->checkpoints->wanted) && n->repair.record.step != DAMAGE_KEPT;
+}
+
 static void write_run(struct work *w)
 {
     struct checkpoints *c = LIST_ITEM(w, struct checkpoints, work);
@@ -159,9 +172,12 @@ static void work_done(struct work *w)
     c->out = false;
     if (n->failed)
         return;
-    if (c->phase == CP_PACKING) {
-        pack_done(n);
-        if (c->stopping && n->applied_index > c->index)
+    if (c->phase == CP_PACKING || is_checking(c)) {
+        if (is_checking(c))
+            scrubbing_done(n);
+        else
+            pack_done(n);
+        if (c->stopping && wants_last(n))
             begin(n, false); /* node_prepare_stop() had to wait */
     } else if (c->phase != CP_WRITING) {
         swap_step(n);
@@ -235,6 +251,7 @@ void checkpoints_made(struct node *n)
     c->log_bytes -= c->begun_log_bytes;
     c->log_entries -= c->begun_log_entries;
     c->made++;
+    c->wanted = false;
     if (c->error != 0 && n->config.logger != NULL)
         log_info(n->config.logger, "wrote a checkpoint at log entry %llu", (unsigned long long)c->index);
     c->error = 0;
@@ -254,9 +271,11 @@ void checkpoints_failed(struct node *n, const char *what)
         return;
     }
     if (c->rc == -EBADE) {
-        node_fail(n, -EIO, "the key-value store is damaged: the next start rebuilds it. Check the disk");
-        return;
+        repair_found(n, scrub_checkpoint_damage(n->store));
+        c->rc = -EUCLEAN;
     }
+    if (n->failed)
+        return;
     c->failed++;
     c->error = c->rc;
     c->retry_ms = node_now(n) + CHECKPOINT_RETRY_MS;
@@ -277,8 +296,10 @@ static bool is_due(const struct node *n)
 {
     const struct checkpoints *c = n->checkpoints;
 
-    if (n->applied_index <= c->index || node_now(n) < c->retry_ms)
+    if (node_now(n) < c->retry_ms || n->repair.record.step == DAMAGE_KEPT)
         return false;
+    if (c->wanted || n->applied_index <= c->index)
+        return c->wanted;
     if (n->config.checkpoint_entries != 0 && c->log_entries > n->config.checkpoint_entries)
         return true;
     return c->log_bytes > checkpoints_limit_bytes(n) && c->log_bytes > c->bytes;
@@ -316,7 +337,7 @@ void checkpoints_pump(struct node *n)
     struct checkpoints *c = n->checkpoints;
     bool defragment;
 
-    if (c->phase == CP_PACKING)
+    if (c->phase == CP_PACKING || c->phase == CP_VERIFYING)
         pack_yield(n, is_due(n));
     if (c->out || snapshots_busy(n))
         return;
@@ -340,7 +361,7 @@ void node_prepare_stop(struct node *n)
 
     if (n->failed || !n->started || c->stopping)
         return;
-    if (c->phase == CP_IDLE && n->applied_index > c->index)
+    if (c->phase == CP_IDLE && wants_last(n))
         begin(n, false);
     c->stopping = true;
     pack_yield(n, true);

@@ -21,8 +21,12 @@
 /*  IDLE -> WRITING -> IDLE                                  a checkpoint
  *  IDLE -> MAKING -> CATCHING_UP -> ... -> PUBLISHING -> CLEANING -> IDLE   a new store from one (swap.c);
  *  on an error before PUBLISHING -> DROPPING -> IDLE
- *  IDLE -> PACKING -> IDLE                                  old ones are compressed (pack.c) */
-enum checkpoint_phase { CP_IDLE, CP_WRITING, CP_PACKING, CP_MAKING, CP_CATCHING_UP, CP_PUBLISHING, CP_CLEANING, CP_DROPPING };
+ *  IDLE -> PACKING -> IDLE                                  old ones are compressed (pack.c)
+ *  IDLE -> SCRUBBING or VERIFYING -> IDLE                   a slice of the store, or the files, are checked (scrub.c) */
+enum checkpoint_phase {
+    CP_IDLE, CP_WRITING, CP_PACKING, CP_MAKING, CP_CATCHING_UP, CP_PUBLISHING, CP_CLEANING, CP_DROPPING,
+    CP_SCRUBBING, CP_VERIFYING
+};
 
 struct checkpoints {
     struct work work;
@@ -30,6 +34,7 @@ struct checkpoints {
     enum checkpoint_phase phase;
     bool out; /* the work item */
     bool stopping;
+    bool wanted; /* a new one, because a damaged one was removed */
 
     /* of the work item */
     int rc;

@@ -114,6 +114,8 @@ static void removal_done(struct work *w)
         return;
     if (rc == -ENOSPC || rc == -EFBIG)
         node_disk_full(n, rc == -ENOSPC ? DISK_FULL_FOR_STORE : MAP_FULL_FOR_STORE);
+    else if (rc == -EUCLEAN)
+        repair_unreadable(n, "compacted rows cannot be removed");
     else if (rc < 0)
         node_fail(n, rc, "cannot remove compacted rows from the store: %s", strerror(-rc));
     else

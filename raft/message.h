@@ -36,6 +36,9 @@ enum peer_type {
     PEER_LEASE_REPLY = 40,
     PEER_MEMBER_CHANGE = 48,
     PEER_MEMBER_RESULT = 49,
+    PEER_DIGEST = 56, /* integrity_message.h */
+    PEER_CHECKPOINT_WANTED = 57,
+    PEER_CHECKPOINT_MADE = 58,
 };
 
 /* Limits (docs/limits.md). An entry holds one command of any size, or several that are small together. */

@@ -177,6 +177,8 @@ static void set_timer(struct node *n)
     earlier(&at, checkpoints_retry_ms(n));
     earlier(&at, defragment_timeout_ms(n));
     earlier(&at, removal_timeout_ms(n) > now ? removal_timeout_ms(n) : now + 1);
+    earlier(&at, scrubbing_timeout_ms(n));
+    earlier(&at, agreement_timeout_ms(n));
     earlier(&at, n->readers.next_ms);
     earlier(&at, append_due_ms(n)); /* these two may be due since the last look at the clock */
     if (n->apply_due_ms != 0)
@@ -212,6 +214,7 @@ void node_advance(struct node *n)
             commit_pump(n); /* a follower's client does not wait for what is applied here */
             more = true;
         }
+        scrubbing_pump(n); /* before the next batch begins */
         removal_pump(n); /* first, or a node that always has entries to apply would never remove anything */
         more |= apply_pump(n);
         if (!n->failed)
@@ -231,6 +234,8 @@ void node_advance(struct node *n)
         checkpoints_pump(n);
     if (!n->failed)
         readers_pump(n);
+    if (!n->failed)
+        agreement_pump(n);
     step_aside(n);
     commit_pump(n);
     n->advancing = false;
@@ -315,6 +320,15 @@ int node_receive(struct node *n, uint64_t from, uint8_t type, struct slice paylo
     case PEER_MEMBER_RESULT:
         rc = members_receive_result(n, from, payload);
         break;
+    case PEER_DIGEST:
+        rc = agreement_receive(n, from, payload);
+        break;
+    case PEER_CHECKPOINT_WANTED:
+        rc = donor_receive(n, from, payload);
+        break;
+    case PEER_CHECKPOINT_MADE: /* a late answer to this member's previous process */
+        rc = 0;
+        break;
     case PEER_COMMIT:
         rc = commit_receive(n, from, payload);
         break;
@@ -360,6 +374,7 @@ void node_peer_disconnected(struct node *n, uint64_t peer)
         if (n->connected[i] == peer)
             n->connected[i--] = n->connected[--n->n_connected];
     members_disconnected(n, peer);
+    agreement_forget(n, peer);
     if (!n->started || n->failed || peer != core_leader(n->core) || core_role(n->core) != CORE_FOLLOWER)
         return;
     node_leader_goes(n);
@@ -405,6 +420,7 @@ void node_status(const struct node *n, struct node_status *ret_status)
         s.members[i].connected = members[i].id == n->config.id || node_is_connected(n, members[i].id);
         s.members[i].match_index = core_match_index(n->core, members[i].id);
         s.members[i].stands_ms = follower_stands_ms(n, members[i].id);
+        s.members[i].differs = agreement_differs(n, members[i].id);
         if (members_version(n, members[i].id, &s.members[i].version) && s.members[i].version < FIRST_VERSION)
             s.members[i].version = FIRST_VERSION; /* which did not say so */
     }
@@ -414,6 +430,8 @@ void node_status(const struct node *n, struct node_status *ret_status)
     checkpoints_status(n, &s.checkpoint);
     s.readers_pinning = n->readers.pinned;
     s.oldest_reader_ms = n->readers.oldest_ms;
+    s.damage = n->repair.record;
+    s.scrub_passes = n->scrubbing.passes;
     s.slow_applies = n->slow_applies;
     s.totals = n->totals;
     s.applying_ms = n->apply_out ? node_now(n) - n->apply_began_ms : 0;

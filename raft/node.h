@@ -18,7 +18,12 @@
 #include "raft/compactor.h"
 #include "raft/disk.h"
 #include "raft/env.h"
+#include "store/damage.h"
 #include "store/store.h"
+
+#define NODE_SCRUB_BYTES_PER_S (1024 * 1024) /* 2 GiB in 35 minutes */
+#define NODE_SCRUB_REST_MS 60000
+#define NODE_COMPARE_MS 500
 
 struct node;
 
@@ -69,6 +74,9 @@ struct node_config {
     uint64_t removal_pause_ms;       /* and between two of them */
     uint64_t warn_apply_ms;          /* a job of applying that takes longer is told of; 0: none is */
     uint64_t reader_timeout_ms;      /* an older snapshot of another process is told of; 0: nobody looks */
+    uint64_t scrub_bytes_per_s;      /* that the scrub reads after its first pass; 0: the store is not checked */
+    uint64_t scrub_rest_ms;          /* between two passes */
+    uint64_t compare_ms;             /* between two digests of results that the others are sent; 0: none are compared */
     const struct logger *logger;     /* may be NULL */
 };
 
@@ -78,6 +86,7 @@ struct node_callbacks {
     void (*on_revision)(void *ctx, uint64_t epoch, int64_t revision);
     /* leader 0: there has been none for three election timeouts; waiting requests have been failed. */
     void (*on_leader)(void *ctx, uint64_t leader, uint64_t term);
+    /* -EBADE: the store is damaged, and opening the node again repairs it. */
     void (*on_fatal)(void *ctx, int error, const char *text);
     /* This member is not one any more, for good: it should stop. It stays a silent follower until then. May be NULL. */
     void (*on_removed)(void *ctx, const char *text);
@@ -93,7 +102,8 @@ struct node_callbacks {
     int (*on_version)(void *ctx, uint32_t version);
 };
 
-/* Opens log and store, bootstraps a new data directory, recovers an old one. text explains a failure. */
+/* Opens log and store, bootstraps a new data directory, recovers an old one. text explains a failure. -EBADE: the store is
+ * damaged, and opening the node again repairs it. -EREMOTE: that needs a checkpoint of another member first (raft/rescue.h). */
 int node_open(const struct node_config *config, const struct disk *disk, const struct clock *clock,
               const struct network *network, const struct workers *workers, const struct node_callbacks *callbacks,
               struct node **ret_node, char *ret_text, size_t text_size);
@@ -256,6 +266,7 @@ struct node_status {
         bool connected;        /* this node's own connection */
         uint64_t match_index;  /* as the leader knows it; 0 elsewhere */
         uint64_t stands_ms;    /* for which it has confirmed nothing, though it is connected and behind; as match_index */
+        bool differs;          /* its results of applying are not this member's */
         uint32_t version;      /* what its program can apply, as APPLY_VERSION; 0: not known */
     } members[NODE_MAX_MEMBERS];
     uint32_t cluster_version; /* what all can apply, as APPLY_VERSION */
@@ -269,6 +280,8 @@ struct node_status {
         int error;               /* of the last try, 0: it went well */
         bool running;
     } checkpoint;
+    struct damage_record damage;
+    uint64_t scrub_passes; /* that this process has ended without finding damage */
     uint64_t slow_applies; /* jobs that took warn_apply_ms and more */
     uint64_t readers_pinning, oldest_reader_ms; /* other processes that hold old snapshots, past reader_timeout_ms */
 };

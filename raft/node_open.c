@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "store/trust.h"
+#include "store/writer.h"
 
 static int copy_config(struct node *n, const struct node_config *config)
 {
@@ -222,6 +223,10 @@ static int open_store(struct node *n, const struct node_config *config, char *te
     int rc = store_open(n->store_dir, &options, &n->store);
 
     if (rc == -ENODATA)
+        rc = repair_without_store(n, text, text_size);
+    if (rc == -EREMOTE)
+        return rc;
+    if (rc == -ENODATA)
         snprintf(text, text_size,
                  "the key-value store in %s is missing or damaged, and no complete checkpoint covers the entries before the "
                  "start of the log (entry %llu). Restore a checkpoint file of this member there, or remove the member from the "
@@ -235,7 +240,10 @@ static int open_store(struct node *n, const struct node_config *config, char *te
                  rc == -ENOMEM ? "not enough memory or address space (ulimit -v)" : strerror(-rc));
     if (rc < 0 || config->logger == NULL)
         return rc;
-    if (store_origin(n->store) == STORE_FROM_CHECKPOINT)
+    if (n->repair.record.step == DAMAGE_REBUILD)
+        log_info(config->logger, "repairing the key-value store from %s",
+                 store_origin(n->store) == STORE_FROM_LOG ? "the log" : "a checkpoint and the log");
+    else if (store_origin(n->store) == STORE_FROM_CHECKPOINT)
         log_warn(config->logger,
                  "the key-value store may be damaged after an unclean shutdown: rebuilding it from a checkpoint and the log");
     else if (store_origin(n->store) == STORE_FROM_LOG)
@@ -264,8 +272,10 @@ static int read_store(struct node *n, const struct node_config *config, char *te
         n->revision = meta.revision;
         n->removal.compacted = meta.compacted;
         n->upkeep.cluster_version = meta.cluster_version;
-        rc = members_load(n);
+        rc = agreement_start(n, store_read_digest(read));
     }
+    if (rc == 0)
+        rc = members_load(n);
     if (rc == 0)
         rc = members_is_removed(n, n->config.id, &removed);
     if (rc < 0)
@@ -286,6 +296,18 @@ static int read_store(struct node *n, const struct node_config *config, char *te
         return rc;
     }
     return compare_log_and_store(n, &meta, text, text_size);
+}
+
+/* The check at the start may not have come as far as their table. */
+static int load_leases(struct node *n, char *text, size_t text_size)
+{
+    struct damage found;
+    int rc = leases_load(n);
+
+    if (rc != -EUCLEAN)
+        return rc;
+    damage_say(&found, DAMAGE_ROWS, "the leases cannot be read");
+    return repair_at_start(n, &found, true, text, text_size);
 }
 
 static int open_log(struct node *n, const struct node_config *config, char *text, size_t text_size)
@@ -358,7 +380,13 @@ int node_open(const struct node_config *config, const struct disk *disk, const s
     if (rc == 0)
         rc = open_log(n, config, ret_text, text_size);
     if (rc == 0)
+        rc = repair_prepare(n);
+    if (rc == 0)
         rc = open_store(n, config, ret_text, text_size);
+    if (rc == 0)
+        rc = scrubbing_start(n, ret_text, text_size);
+    if (rc == 0)
+        rc = repair_finish(n, ret_text, text_size);
     if (rc == 0)
         rc = read_store(n, config, ret_text, text_size);
     if (rc == 0 && config->alone)
@@ -366,7 +394,7 @@ int node_open(const struct node_config *config, const struct disk *disk, const s
     if (rc == 0 && n->upkeep.cluster_version != 0 && callbacks->on_version != NULL) /* brought by a checkpoint or backup */
         rc = callbacks->on_version(callbacks->ctx, n->upkeep.cluster_version);
     if (rc == 0)
-        rc = leases_load(n);
+        rc = load_leases(n, ret_text, text_size);
     if (rc == 0)
         rc = upkeep_init(n);
     if (rc == 0)
@@ -443,6 +471,7 @@ void node_close(struct node *n)
     checkpoints_fini(n);
     members_forget(n);
     snapshots_fini(n);
+    agreement_fini(n);
     apply_fini(n);
     core_free(n->core);
     if (n->log != NULL)

@@ -71,6 +71,8 @@ bool node_is_leader(const struct node *n)
 /* The version from which on members know the type; they end the connection at one that they do not know. */
 static uint32_t type_version(uint8_t type)
 {
+    if (type >= PEER_DIGEST)
+        return VERSION_0_4;
     return type == PEER_SNAPSHOT_OFFER || type == PEER_SNAPSHOT_REPLY || type > PEER_COMMIT ? VERSION_0_2 : FIRST_VERSION;
 }
 

@@ -14,6 +14,7 @@
 #define RAFT_NODE_STATE_H
 
 #include "raft/core.h"
+#include "raft/integrity.h"
 #include "raft/lease_message.h"
 #include "raft/lease_table.h"
 #include "raft/node.h"
@@ -365,6 +366,10 @@ struct node {
     struct leases leases;
     struct members members;
     struct snapshots snapshots;
+    struct scrubbing scrubbing;
+    struct agreement agreement;
+    struct repair repair;
+    struct donor donor;
     struct {
         struct compactor compactor;
         uint64_t look_ms, quota_term;
@@ -483,6 +488,8 @@ void apply_job_free(struct apply_job *job);
 /* Entries behind `from` up to the node's applied one, as many as one job takes; *ret_last is the last of them. */
 int apply_other_fill(struct node *n, struct apply_job *job, struct store *to, uint64_t from, uint64_t *ret_last);
 int apply_other_run(struct apply_job *job); /* in a worker */
+/* While the node opens: applies the entries behind `from` up to `until`, which are known to be committed, to its store. */
+int apply_again(struct node *n, uint64_t from, uint64_t until);
 
 /* checkpoint.c */
 int checkpoints_init(struct node *n);

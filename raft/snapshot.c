@@ -98,6 +98,8 @@ static void send_offer(struct node *n, struct snapshot_offer *o)
 
     o->wanted = false;
     o->offered_ms = node_now(n);
+    if (agreement_in_doubt(n))
+        return;
     if (choose(n, o, &info) < 0) {
         request_checkpoint(n);
         return;
@@ -220,7 +222,7 @@ static void check_run(struct work *w)
 {
     struct snapshots *s = LIST_ITEM(w, struct snapshots, work);
 
-    s->rc = checkpoint_verify(s->path, &s->info);
+    s->rc = checkpoint_verify_rows(s->path, &s->info);
 }
 
 static void install_run(struct work *w)

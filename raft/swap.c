@@ -185,6 +185,8 @@ void swap_step(struct node *n)
     case CP_IDLE:
     case CP_WRITING:
     case CP_PACKING:
+    case CP_SCRUBBING:
+    case CP_VERIFYING:
         break;
     }
 }

@@ -200,6 +200,20 @@ static void budgets(const struct app *app, const struct figures *f, struct bytes
 
 /* ---- the node ---- */
 
+/* These come from the node's file, because the node does not answer during a repair. */
+static void damage(struct app *app, struct bytes *out)
+{
+    struct damage_record record;
+
+    node_line_damage(app->line, &record);
+    metrics_single(out, "quorumfs_node_damaged", "gauge", "Whether the store is damaged and cannot be repaired.",
+                   record.step == DAMAGE_KEPT);
+    metrics_single(out, "quorumfs_node_repairing", "gauge", "Whether the node is repairing its store.",
+                   damage_is_being_repaired(&record));
+    metrics_single(out, "quorumfs_node_damage_found_total", "counter", "Times that damage was found in this data directory.",
+                   record.count);
+}
+
 static void node(struct app *app, struct slice json, struct bytes *out)
 {
     struct client *client = node_line_client(app->line);
@@ -221,6 +235,7 @@ static void node(struct app *app, struct slice json, struct bytes *out)
     page_put(out, "etcd_cluster_version{cluster_version=\"%.3s\"} 1\n", ETCD_CLUSTER_VERSION);
     metrics_family(out, "quorumfs_grpc_version", "gauge", "The version of this program.");
     page_put(out, "quorumfs_grpc_version{version=\"%s\"} 1\n", QUORUMFS_VERSION);
+    damage(app, out);
     metrics_node(json, out);
 }
 

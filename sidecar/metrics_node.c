@@ -190,6 +190,21 @@ static void checkpoints(const json_t *status, struct bytes *out)
            "Checkpoints that the node's process failed to write.");
 }
 
+static void integrity(const json_t *status, struct bytes *out)
+{
+    const json_t *member;
+    size_t i, differing = 0;
+
+    json_array_foreach(json_object_get(status, "members"), i, member)
+    {
+        differing += json_is_true(json_object_get(member, "differs"));
+    }
+    metrics_single(out, "quorumfs_node_members_differing", "gauge", "Members whose results of applying differ from this node's.",
+                   differing);
+    number(status, out, "scrub_passes_total", "quorumfs_node_scrub_passes_total", "counter",
+           "Complete checks of the store by the node's process.");
+}
+
 void metrics_node(struct slice json, struct bytes *out)
 {
     json_t *status = json.len > 0 ? json_loadb((const char *)json.data, json.len, 0, NULL) : NULL;
@@ -202,6 +217,7 @@ void metrics_node(struct slice json, struct bytes *out)
                        number_of(status, "apply_stalls_ms") / 1000);
         consensus(status, out);
         checkpoints(status, out);
+        integrity(status, out);
         metrics_single(out, "quorumfs_node_disk_full", "gauge", "Whether the node waits for free disk space.",
                        json_is_true(json_object_get(status, "disk_full")));
         metrics_single(out, "quorumfs_node_disk_wait_seconds", "gauge", "How long a write has waited for the disk.",

@@ -106,8 +106,25 @@ static void on_connected(void *ctx, const struct client_info *info)
     open_store(n);
 }
 
+void node_line_damage(const struct node_line *n, struct damage_record *ret_record)
+{
+    *ret_record = (struct damage_record){0};
+    if (n->store_dir != NULL)
+        damage_read(n->store_dir, ret_record);
+}
+
+/* Local reads go on while the node is away, unless it has left because their store is damaged. */
 static void on_disconnected(void *ctx)
 {
+    struct node_line *n = ctx;
+    struct damage_record damage;
+
+    node_line_damage(n, &damage);
+    if (!damage_is_being_repaired(&damage) || n->current == NULL)
+        return;
+    drop_read(n);
+    store_lease_unref(n->current);
+    n->current = NULL;
 }
 
 static void on_revision(void *ctx, uint64_t epoch, int64_t revision)

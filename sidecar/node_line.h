@@ -15,6 +15,7 @@
 #include "proto/etcd.h"
 #include "client/client.h"
 #include "sidecar/store_share.h"
+#include "store/damage.h"
 #include "store/store.h"
 
 #include <uv.h>
@@ -44,6 +45,8 @@ void node_line_turn(struct node_line *n);
 
 bool node_line_ready(const struct node_line *n);
 uint64_t node_line_epoch(const struct node_line *n); /* of the open store; 0: none */
+/* What the node has recorded about damage to its store; zeros before the first connection. */
+void node_line_damage(const struct node_line *n, struct damage_record *ret_record);
 bool node_line_connected(const struct node_line *n);
 /* A fresh snapshot: whatever was announced or answered before this call is in it. Valid until the next call of
  * this function or the end of the turn. NULL: no store. */

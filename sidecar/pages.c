@@ -123,6 +123,18 @@ static bool budget_is_used_up(const struct app *app)
     return names[0] != '\0';
 }
 
+static void check_damage(struct run *run, struct slice query)
+{
+    struct damage_record damage;
+
+    node_line_damage(run->app->line, &damage);
+    if (damage.step == DAMAGE_REPAIRED)
+        return;
+    run->wrong[CHECK_DATA_CORRUPTION] = damage.step == DAMAGE_KEPT ? "the store is damaged" : "the store is being repaired";
+    if (!query_has(query, "exclude", "CORRUPT"))
+        run->alarm = run->wrong[CHECK_DATA_CORRUPTION];
+}
+
 /* What needs no answer from the node. */
 static void check_here(struct run *run, struct slice query)
 {
@@ -144,6 +156,7 @@ static void check_here(struct run *run, struct slice query)
     arena_fini(&arena);
     if ((run->asked & 1u << CHECK_CLIENT_BUDGETS) != 0 && budget_is_used_up(app))
         run->wrong[CHECK_CLIENT_BUDGETS] = "clients have used up a budget";
+    check_damage(run, query);
     if (app->learner)
         run->wrong[CHECK_NON_LEARNER] = "not supported for learner";
     if (!node_line_connected(app->line))

@@ -7,6 +7,7 @@
 #include "store/answer.h"
 #include "store/auth_check.h"
 #include "store/compact.h"
+#include "store/digest.h"
 #include "store/dir_time.h"
 #include "store/lease.h"
 #include "store/link.h"
@@ -509,6 +510,7 @@ int store_apply(struct store_batch *b, uint64_t index, uint64_t term, uint32_t p
     if (result.status != STATUS_OK) /* nothing but the status is meant */
         result = (struct result){.status = result.status, .kind = cmd->kind};
     result.revision = state->revision;
+    digest_result(&b->snap, index, &result);
     *ret_result = result;
     *ret_fresh = true;
     return 0;

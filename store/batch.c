@@ -125,6 +125,11 @@ int store_batch_advance(struct store_batch *b, uint64_t index, uint64_t term)
     return 0;
 }
 
+uint64_t store_batch_applied(const struct store_batch *b)
+{
+    return b->snap.state.applied_index;
+}
+
 int store_batch_set_membership(struct store_batch *b, uint64_t index, struct slice membership)
 {
     int rc;

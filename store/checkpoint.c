@@ -17,7 +17,8 @@
 #include "store/checkpoint_file.h"
 #include "store/current.h"
 #include "store/env.h"
-#include "store/rebuild.h"
+#include "store/pages.h"
+#include "store/scrub.h"
 #include "store/writer.h"
 
 #define AHEAD_BYTES ((uint64_t)32 << 20)
@@ -254,47 +255,46 @@ static int sync_source(struct store *s)
     return rc;
 }
 
-/* Damage would take the place of what is whole in the older checkpoints. Where a start can make the environment again from
- * these, or from the log, it shall. If it has just done so, they have nothing better, and the copy is taken as it is. */
-static bool can_be_made_again(const struct store *s)
+/* Damage would take the place of what is whole in the older checkpoints, and reach backups and other members. */
+static int check_copy(struct store *s, const char *path, const struct checkpoint_info *info, bool is_compact)
 {
-    struct checkpoint_info older;
+    MDB_stat stat;
+    int rc = err_from_mdb(mdb_env_stat(s->env, &stat));
 
-    return !s->made_again && (s->log_first == 1 || checkpoint_latest(s->dir, &older) == 0);
+    if (rc == 0 && is_compact)
+        rc = pages_check(path, info->image_bytes, stat.ms_psize);
+    return rc == 0 ? scrub_image(path, &s->checkpoint_damage) : rc;
 }
 
 int checkpoint_write(struct store *s, struct checkpoint_info *ret_info)
 {
     struct checkpoint_info info = {0};
     char temporary[PATH_MAX];
-    bool has_better; /* than a damaged one */
+    bool is_compact;
     int rc = make_room(s);
 
+    damage_say(&s->checkpoint_damage, DAMAGE_ROWS, "a page is damaged"); /* unless the scrub knows better */
     if (rc < 0)
-        return rc;
+        return rc == -EUCLEAN ? -EBADE : rc;
     if ((size_t)snprintf(temporary, sizeof(temporary), "%s/" CHECKPOINT_NEW, s->dir) >= sizeof(temporary))
         return -ENAMETOOLONG;
-    has_better = can_be_made_again(s);
     rc = write_file(s, temporary, MDB_CP_COMPACT, &info);
+    is_compact = rc != COPY_LEAK;
     if (rc == COPY_LEAK) /* a plain one takes such a page along */
         rc = write_file(s, temporary, 0, &info);
     if (rc == 0)
         rc = sync_source(s);
     if (rc == 0 && checkpoint_verify(temporary, &(struct checkpoint_info){0}) < 0)
         rc = -EIO; /* the disk does not give back what it was given */
-    if (rc == 0 && has_better && rebuild_image(temporary, NULL) == -EUCLEAN)
-        rc = -EUCLEAN;
+    if (rc == 0)
+        rc = check_copy(s, temporary, &info, is_compact);
     if (rc == 0)
         rc = checkpoint_path(info.path, sizeof(info.path), s->dir, info.applied_index);
     if (rc == 0 && rename(temporary, info.path) < 0)
         rc = -errno;
-    if (rc == -EUCLEAN && has_better) {
-        store_distrust(s);
-        rc = -EBADE;
-    }
     if (rc < 0) {
         unlink(temporary);
-        return rc;
+        return rc == -EUCLEAN ? -EBADE : rc;
     }
     if (current_sync_directory(s->dir) < 0)
         return -EIO; /* it has its name, but for how long nobody knows */

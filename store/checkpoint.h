@@ -47,7 +47,7 @@ struct checkpoint_info {
  * when what it was copied from has proved to be whole (all of it could be written to the disk) and the file reads back
  * as it was written. Keeps the CHECKPOINT_KEEP newest and removes older ones. -ENOSPC: there is no room for it; those
  * that were stay, but the oldest of several. -EIO: a write or a sync failed: the disk is not to be relied on.
- * -EBADE: the key space is damaged, and the next start makes it again from what was there before. -ECANCELED:
+ * -EBADE: the key space is damaged or does not match its sums (scrub_checkpoint_damage() says how). -ECANCELED:
  * checkpoint_cancel(). */
 int checkpoint_write(struct store *s, struct checkpoint_info *ret_info);
 /* -ENOSPC unless dir's file system has that many bytes and CHECKPOINT_LEAVE_BYTES. */
@@ -71,6 +71,14 @@ int checkpoint_list(const char *dir, struct checkpoint_info *infos, size_t max, 
 int checkpoint_read_info(const char *path, struct checkpoint_info *ret_info);
 /* Reads all of it and compares checksums. -EUCLEAN: damaged, or cut short. */
 int checkpoint_verify(const char *path, struct checkpoint_info *ret_info);
+/* The same, and then its rows against their checksums and the sums of their tables. */
+int checkpoint_verify_rows(const char *path, struct checkpoint_info *ret_info);
+/* Whether dir has a whole checkpoint of entry at_least or a later one. Reads it to its end. */
+bool checkpoint_is_enough(const char *dir, uint64_t at_least, bool check_rows);
+/* Reads all checkpoints of dir, removes those that are damaged, and returns how many these were. -ECANCELED soon after
+ * *canceled. */
+int checkpoint_remove_damaged(const char *dir, const atomic_bool *canceled);
+int checkpoint_remove_all(const char *dir); /* durably */
 /* The membership at membership_index, opaque, in arena. */
 int checkpoint_membership(const char *path, struct arena *arena, struct slice *ret_membership);
 

@@ -517,6 +517,43 @@ int checkpoint_prune(const char *dir, size_t keep)
     return rc;
 }
 
+static int stop_if_canceled(void *ctx, const uint8_t *block, size_t len)
+{
+    return atomic_load_explicit((const atomic_bool *)ctx, memory_order_relaxed) ? -ECANCELED : 0;
+}
+
+/* Removes all of them if canceled is NULL. */
+static int remove_some(const char *dir, const atomic_bool *canceled)
+{
+    char names[CHECKPOINT_MAX][NAME_BYTES + 1], path[PATH_MAX];
+    struct checkpoint_info info;
+    size_t n = 0;
+    int removed = 0, rc = list_names(dir, names, &n);
+
+    for (size_t i = 0; rc == 0 && i < n; i++) {
+        if ((size_t)snprintf(path, sizeof(path), "%s/%s", dir, names[i]) >= sizeof(path))
+            return -ENAMETOOLONG;
+        rc = canceled != NULL ? checkpoint_each_block(path, stop_if_canceled, (void *)(uintptr_t)canceled, &info) : -EUCLEAN;
+        if (rc != -EUCLEAN)
+            continue;
+        rc = unlink(path) < 0 ? -errno : current_sync_directory(dir);
+        removed++;
+    }
+    return rc < 0 && (removed == 0 || canceled == NULL) ? rc : removed;
+}
+
+int checkpoint_remove_damaged(const char *dir, const atomic_bool *canceled)
+{
+    return remove_some(dir, canceled);
+}
+
+int checkpoint_remove_all(const char *dir)
+{
+    const int rc = remove_some(dir, NULL);
+
+    return rc < 0 ? rc : 0;
+}
+
 int checkpoint_adopt(const char *dir, const char *path, struct checkpoint_info *ret_info)
 {
     struct checkpoint_info info;

@@ -48,9 +48,8 @@ int checkpoint_prune(const char *dir, size_t keep);
 
 /* Writer's start: the newest checkpoint of dir that is whole and holds entry at_least or a later one becomes env.<epoch>.
  * -ENOENT: there is no checkpoint at all. -EUCLEAN: there are, but none can be used. *ret_damaged becomes true if it found
- * a damaged one. */
-int checkpoint_recover(const char *dir, uint64_t cluster_id, uint64_t at_least, uint64_t epoch, bool *ret_damaged);
-/* Whether there is one that it could take, read to its end. */
-bool checkpoint_is_enough(const char *dir, uint64_t at_least);
+ * a damaged one. With check_rows, one that fails checkpoint_verify_rows() counts as damaged. */
+int checkpoint_recover(const char *dir, uint64_t cluster_id, uint64_t at_least, uint64_t epoch, bool check_rows,
+                       bool *ret_damaged);
 
 #endif

@@ -15,6 +15,7 @@
 #include "store/current.h"
 #include "store/env.h"
 #include "store/rebuild.h"
+#include "store/scrub.h"
 
 /* ---- the copy's own rows ---- */
 
@@ -24,6 +25,7 @@ struct identity {
     const struct slice *membership; /* of a restored one, else NULL */
     bool sent;                      /* by another member, or made beside a log: that is what goes on behind it */
     bool anew;                      /* row by row, so that its pages are full */
+    bool check_rows;                /* a file whose rows do not match their sums is refused */
     bool at_start;                  /* no log is written yet that needs room beside it, and without it there is no start */
 };
 
@@ -154,6 +156,8 @@ static int fill(const char *dir, const char *env_path, const char *from, struct 
     if ((size_t)snprintf(path, sizeof(path), "%s/data.mdb", env_path) >= sizeof(path))
         return -ENAMETOOLONG;
     rc = to_be.anew && !info.packed ? rebuild_image(from, path) : copy_file(from, path);
+    if (rc == 0 && to_be.check_rows)
+        rc = scrub_image(path, &(struct damage){0});
     if (rc == 0)
         rc = make_own(path, &info, &to_be);
     return rc == 0 ? current_sync_directory(env_path) : rc;
@@ -239,7 +243,8 @@ int checkpoint_restore(const char *dir, const char *path, uint64_t cluster_id, s
                        int64_t bump_revisions, struct checkpoint_info *ret_info)
 {
     struct store_options options = {.flags = STORE_WRITER | STORE_UNSYNCED, .cluster_id = cluster_id};
-    const struct identity to_be = {.cluster_id = cluster_id, .epoch = 1, .membership = &membership, .at_start = true};
+    const struct identity to_be = {.cluster_id = cluster_id, .epoch = 1, .membership = &membership, .at_start = true,
+                                   .check_rows = true};
     struct store *s = NULL;
     uint64_t epoch;
     int rc = current_read(dir, &epoch);
@@ -287,8 +292,10 @@ int checkpoint_install(const char *dir, const char *path, uint64_t cluster_id, u
     return rc;
 }
 
-int checkpoint_recover(const char *dir, uint64_t cluster_id, uint64_t at_least, uint64_t epoch, bool *ret_damaged)
+int checkpoint_recover(const char *dir, uint64_t cluster_id, uint64_t at_least, uint64_t epoch, bool check_rows,
+                       bool *ret_damaged)
 {
+    const struct identity to_be = {.cluster_id = cluster_id, .epoch = epoch, .at_start = true, .check_rows = check_rows};
     struct checkpoint_info *infos = calloc(CHECKPOINT_MAX, sizeof(*infos));
     size_t n = 0, bad = 0;
     int rc;
@@ -300,14 +307,21 @@ int checkpoint_recover(const char *dir, uint64_t cluster_id, uint64_t at_least, 
         rc = n + bad == 0 ? -ENOENT : -EUCLEAN;
     *ret_damaged |= bad > 0;
     for (size_t i = 0; rc == -EUCLEAN && i < n && infos[i].applied_index >= at_least; i++) {
-        rc = make_env(dir, infos[i].path, (struct identity){.cluster_id = cluster_id, .epoch = epoch, .at_start = true});
+        rc = make_env(dir, infos[i].path, to_be);
         *ret_damaged |= rc == -EUCLEAN;
     }
     free(infos);
     return rc;
 }
 
-bool checkpoint_is_enough(const char *dir, uint64_t at_least)
+int checkpoint_verify_rows(const char *path, struct checkpoint_info *ret_info)
+{
+    int rc = checkpoint_verify(path, ret_info);
+
+    return rc == 0 ? scrub_image(path, &(struct damage){0}) : rc;
+}
+
+bool checkpoint_is_enough(const char *dir, uint64_t at_least, bool check_rows)
 {
     struct checkpoint_info *infos = calloc(CHECKPOINT_MAX, sizeof(*infos));
     struct checkpoint_info whole;
@@ -316,7 +330,7 @@ bool checkpoint_is_enough(const char *dir, uint64_t at_least)
 
     if (infos != NULL && checkpoint_list(dir, infos, CHECKPOINT_MAX, &n, NULL) == 0)
         for (size_t i = 0; i < n && !found && infos[i].applied_index >= at_least; i++)
-            found = checkpoint_verify(infos[i].path, &whole) == 0;
+            found = (check_rows ? checkpoint_verify_rows : checkpoint_verify)(infos[i].path, &whole) == 0;
     free(infos);
     return found;
 }

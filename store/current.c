@@ -16,7 +16,7 @@
 #include <unistd.h>
 
 #define SCARCE_BYTES (16ull << 20) /* a quarter of less is nearly full */
-#define TEXT_BYTES 256
+#define TEXT_BYTES 256 /* of CURRENT and of the line in RUN */
 #define LOCK_FILE_BYTES (68 * 1024) /* of STORE_MAX_READERS, and a little more */
 #define MARK_BYTES 4096 /* of RUN: a block of its own, which btrfs too keeps beside the inode */
 #define BOOT_ID_FILE "/proc/sys/kernel/random/boot_id"
@@ -31,20 +31,28 @@ static int join_path(char *out, const char *dir, const char *name)
 }
 
 /* The file's text, ended by a zero byte. */
-static int read_text(const char *path, char *text)
+static int read_text(const char *path, char *text, size_t size)
 {
     ssize_t n;
     int rc = 0, fd = open(path, O_RDONLY | O_CLOEXEC);
 
     if (fd < 0)
         return -errno;
-    n = read(fd, text, TEXT_BYTES - 1);
+    n = read(fd, text, size - 1);
     if (n < 0)
         rc = -errno;
     else
         text[n] = '\0';
     close(fd);
     return rc;
+}
+
+int current_read_text(const char *dir, const char *name, char *text, size_t size)
+{
+    char path[CURRENT_PATH_BYTES];
+    int rc = join_path(path, dir, name);
+
+    return rc == 0 ? read_text(path, text, size) : rc;
 }
 
 int current_sync_directory(const char *dir)
@@ -94,8 +102,7 @@ static void write_in_place(int fd)
     }
 }
 
-/* Whole or not at all, also through a crash. */
-static int replace_text(const char *dir, const char *name, const char *text, size_t len)
+int current_replace_text(const char *dir, const char *name, const char *text, size_t len)
 {
     char path[CURRENT_PATH_BYTES], temporary[CURRENT_PATH_BYTES];
     int rc = join_path(path, dir, name), n, fd;
@@ -128,13 +135,11 @@ int current_env_path(char *out, const char *dir, uint64_t epoch)
 
 int current_read(const char *dir, uint64_t *ret_epoch)
 {
-    char path[CURRENT_PATH_BYTES], text[TEXT_BYTES];
+    char text[TEXT_BYTES];
     char *end;
     unsigned long long epoch;
-    int rc = join_path(path, dir, "CURRENT");
+    int rc = current_read_text(dir, "CURRENT", text, sizeof(text));
 
-    if (rc == 0)
-        rc = read_text(path, text);
     if (rc < 0)
         return rc;
     if (strncmp(text, "env.", 4) != 0 || text[4] < '1' || text[4] > '9')
@@ -152,7 +157,7 @@ int current_write(const char *dir, uint64_t epoch)
     char text[TEXT_BYTES];
 
     snprintf(text, sizeof(text), "env.%" PRIu64 "\n", epoch);
-    return replace_text(dir, "CURRENT", text, strlen(text));
+    return current_replace_text(dir, "CURRENT", text, strlen(text));
 }
 
 /* A new file with room: its own length, or only promised to what will be written. */
@@ -248,7 +253,7 @@ uint64_t current_newest(const char *dir)
 
 int current_remove_others(const char *dir, uint64_t epoch)
 {
-    static const char *const files[] = {"checkpoint.new", "CURRENT.new", "RUN.new"};
+    static const char *const files[] = {"checkpoint.new", "CURRENT.new", "RUN.new", "DAMAGE.new"};
     char path[CURRENT_PATH_BYTES];
     uint64_t others[64];
     size_t n = 0;
@@ -301,7 +306,7 @@ static int running_text(char *text, const char *dir, uint64_t epoch)
     if (rc == 0 && stat(path, &st) < 0)
         rc = -errno;
     if (rc == 0)
-        rc = read_text(BOOT_ID_FILE, boot);
+        rc = read_text(BOOT_ID_FILE, boot, sizeof(boot));
     if (rc < 0)
         return rc;
     boot[strcspn(boot, "\n")] = '\0';
@@ -346,18 +351,16 @@ int mark_write(const char *dir, uint64_t epoch, enum mark mark)
     if (rc == 0)
         rc = overwrite_mark(dir, text, MARK_BYTES);
     if (rc == -ENOENT)
-        rc = replace_text(dir, "RUN", text, MARK_BYTES);
+        rc = current_replace_text(dir, "RUN", text, MARK_BYTES);
     return rc == -ENOSPC ? overwrite_mark(dir, text, 1) : rc;
 }
 
 int mark_read(const char *dir, uint64_t epoch, enum mark *ret_mark)
 {
-    char path[CURRENT_PATH_BYTES], text[TEXT_BYTES], expected[TEXT_BYTES];
-    int rc = join_path(path, dir, "RUN");
+    char text[TEXT_BYTES], expected[TEXT_BYTES];
+    int rc = current_read_text(dir, "RUN", text, sizeof(text));
 
     *ret_mark = MARK_NONE;
-    if (rc == 0)
-        rc = read_text(path, text);
     if (rc < 0)
         return rc == -ENOENT ? 0 : rc;
     synced_text(expected, epoch);

@@ -9,9 +9,14 @@
 #define STORE_CURRENT_H
 
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 #define CURRENT_PATH_BYTES 4096
+
+/* Small files in dir. A text that is read ends in a zero byte; one that is replaced is whole or absent, also after a crash. */
+int current_read_text(const char *dir, const char *name, char *text, size_t size);
+int current_replace_text(const char *dir, const char *name, const char *text, size_t len);
 
 int current_env_path(char *out, const char *dir, uint64_t epoch);
 int current_read(const char *dir, uint64_t *ret_epoch); /* -ENOENT: there is none yet */

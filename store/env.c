@@ -213,7 +213,7 @@ static int tables_open(struct store *s, uint64_t cluster_id)
         complete = rc == 0;
         rc = rc == -ENOENT ? 0 : rc;
     }
-    if (rc == 0 && state.summed != 0 && ((s->flags & STORE_WRITER) != 0 || s->dir == NULL)) /* front ends need none */
+    if (rc == 0 && state.summed != 0 && (s->flags & STORE_WRITER) != 0)
         rc = sums_load(&s->sums, txn, s->main);
     if (rc < 0) {
         mdb_txn_abort(txn);
@@ -259,19 +259,18 @@ static int open_current(struct store *s, const char *dir, const struct store_opt
 }
 
 /* In place of one that cannot be trusted: the next epoch, from the newest checkpoint, or empty when the log has all. */
-static int open_again(struct store *s, const char *dir, uint64_t epoch, const struct store_options *options)
+static int open_again(struct store *s, const char *dir, uint64_t epoch, bool check_rows, const struct store_options *options)
 {
     const uint64_t at_least = options->log_first > 1 ? options->log_first - 1 : 0;
     uint64_t room;
-    int rc = checkpoint_recover(dir, options->cluster_id, at_least, epoch, &s->damaged_checkpoint);
+    int rc = checkpoint_recover(dir, options->cluster_id, at_least, epoch, check_rows, &s->damaged_checkpoint);
 
-    if (rc == -ENOSPC && checkpoint_is_enough(dir, at_least)) { /* the old one is never opened again: its room is wanted */
-        rc = current_give_room(dir);
+    if (rc == -ENOSPC && checkpoint_is_enough(dir, at_least, check_rows)) {
+        rc = current_give_room(dir); /* the old one is never opened again: its room is wanted */
         if (rc == 0)
-            rc = checkpoint_recover(dir, options->cluster_id, at_least, epoch, &s->damaged_checkpoint);
+            rc = checkpoint_recover(dir, options->cluster_id, at_least, epoch, check_rows, &s->damaged_checkpoint);
     }
     s->origin = STORE_FROM_CHECKPOINT;
-    s->made_again = true;
     if (rc == 0) {
         rc = current_write(dir, epoch);
         s->epoch = epoch;
@@ -328,8 +327,13 @@ static int open_found(struct store *s, const char *dir, const struct store_optio
     const bool has_log = (s->flags & (STORE_UNSYNCED | STORE_NOSYNC)) != 0;
     struct trust_found found;
     uint64_t epoch;
+    struct damage_record damage;
     int rc = find(s, dir, options, &epoch, &found);
 
+    damage_read(dir, &damage);
+    if (rc == 0 && damage.step == DAMAGE_FETCH)
+        return -ENODATA;
+    found.damaged = rc == 0 && damage.step == DAMAGE_REBUILD && damage.epoch == epoch;
     if (rc == 0 && trust_store(&found) == TRUST_OPEN) {
         const bool marks = (s->flags & (STORE_UNSYNCED | STORE_NOSYNC)) == STORE_UNSYNCED;
 
@@ -346,13 +350,13 @@ static int open_found(struct store *s, const char *dir, const struct store_optio
             return rc;
         mdb_env_close(s->env);
         s->env = NULL;
-        found.damaged = true;
+        found.damaged = s->was_damaged = true;
         rc = 0;
     }
     if (rc < 0)
         return rc;
     if (trust_store(&found) == TRUST_AGAIN)
-        return open_again(s, dir, epoch + 1, options);
+        return open_again(s, dir, epoch + 1, found.damaged || damage.step == DAMAGE_REBUILD, options);
     s->origin = STORE_NEW;
     return create_env(s, dir, epoch + 1, 0, options);
 }
@@ -403,7 +407,6 @@ int store_open(const char *dir, const struct store_options *options, struct stor
     s->flags = options->flags;
     s->keep = options->keep;
     s->keep_ctx = options->keep_ctx;
-    s->log_first = options->log_first;
     s->dir = strdup(dir);
     if (s->dir == NULL) {
         store_close(s);
@@ -441,6 +444,7 @@ void store_close(struct store *s)
 {
     if (s == NULL)
         return;
+    scrub_free(s->scrub);
     if (s->marked)
         leave_synced(s);
     if (s->env != NULL)
@@ -480,6 +484,11 @@ bool store_is_at(const struct store *s, const char *dir)
 bool store_passed_damage(const struct store *s)
 {
     return s->damaged_checkpoint;
+}
+
+bool store_was_damaged(const struct store *s)
+{
+    return s->was_damaged;
 }
 
 int store_open_next(const char *dir, uint64_t epoch, const struct store_options *options, struct store **ret_store)

@@ -13,6 +13,7 @@
 
 #include "base/histogram.h"
 #include "base/bytes.h"
+#include "store/damage.h"
 #include "store/mdb_error.h"
 #include "store/store.h"
 #include "store/sums.h"
@@ -61,7 +62,7 @@ struct state {
     uint64_t staged_bytes;    /* content that is in the table `staged` */
     uint64_t staged_serial;   /* numbers it */
     uint64_t staged_left;     /* rows of leases that have ended */
-    uint64_t digest;          /* of the results of all commands from version 0.4 on */
+    uint64_t digest;          /* of the results of all commands from version 0.4 on (digest.h) */
     uint64_t summed;          /* 1: the row "sums" was written with this one. It is local to this environment */
 };
 
@@ -78,8 +79,8 @@ struct store {
     void *keep_ctx;
     enum store_origin origin;
     bool damaged_checkpoint; /* was found when the environment was made again */
-    bool made_again;         /* at this start */
-    uint64_t log_first;      /* at this start; 0: there is no log */
+    bool was_damaged;        /* the environment that this start found could not be opened */
+    struct damage checkpoint_damage;
     atomic_bool checkpoint_canceled;
     uint64_t epoch, cluster_id, env_id;
     /* tables; meta rows stand in the environment's main database */
@@ -88,6 +89,7 @@ struct store {
     MDB_dbi leases, lease_keys, xattrs, locks, usage, content, links, users, roles,
         dir_times, staged, old_xattrs;
     struct sums sums;
+    struct scrub *scrub; /* NULL until the first slice */
     /* writer only */
     bool failed;           /* a commit failed: what is on disk is unknown */
     bool in_batch;
@@ -116,6 +118,8 @@ struct store_read {
 
 /* LMDB's environment with as much address space as there is, up to map_bytes (0: the default). */
 int env_open(const char *path, unsigned flags, size_t map_bytes, MDB_env **ret_env);
+
+void scrub_free(struct scrub *c); /* NULL is fine */
 
 /* Whether every member can apply what came with that version. While a command is applied this is the same on all members:
  * a rule, count or row that older programs do not have takes effect only when it is true. */

@@ -17,10 +17,12 @@ int err_from_mdb(int mdb_rc)
     case MDB_PAGE_NOTFOUND:
     case MDB_CORRUPTED:
     case MDB_INVALID:
+    case MDB_INCOMPATIBLE: /* flags of a table or row that are never written */
+    case MDB_CURSOR_FULL:  /* the pages form a cycle */
+    case MDB_PAGE_FULL:
+    case MDB_VERSION_MISMATCH: /* of LMDB's own format; a newer format of the rows is told by the row "format" */
     case MDB_KEYEXIST: /* only of an append out of order: the table is not what its state says */
         return -EUCLEAN;
-    case MDB_VERSION_MISMATCH:
-        return -EPROTONOSUPPORT;
     case MDB_READERS_FULL:
         return -EUSERS;
     case MDB_MAP_RESIZED:

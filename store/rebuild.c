@@ -13,7 +13,7 @@
 
 struct rebuild {
     MDB_env *from, *to;
-    MDB_txn *read, *write; /* write: NULL if the rows are only checked */
+    MDB_txn *read, *write;
     uint64_t waiting; /* bytes of rows that are not committed */
     uint64_t sent;    /* of the file, on their way to the disk */
 };
@@ -49,7 +49,7 @@ static int copy_table(struct rebuild *b, const char *name, MDB_dbi from)
     MDB_cursor *cursor;
     MDB_val key, val;
     MDB_dbi to = 0;
-    int rc = b->write != NULL ? err_from_mdb(mdb_dbi_open(b->write, name, MDB_CREATE, &to)) : 0;
+    int rc = err_from_mdb(mdb_dbi_open(b->write, name, MDB_CREATE, &to));
 
     if (rc == 0)
         rc = err_from_mdb(mdb_cursor_open(b->read, from, &cursor));
@@ -61,8 +61,6 @@ static int copy_table(struct rebuild *b, const char *name, MDB_dbi from)
             rc = row_check(&key, slice_make(val.mv_data, val.mv_size));
         else if (rc == -ENOENT)
             break;
-        if (b->write == NULL)
-            continue;
         b->waiting += key.mv_size + val.mv_size;
         if (rc == 0)
             rc = err_from_mdb(mdb_put(b->write, to, &key, &val, MDB_APPEND));
@@ -82,7 +80,7 @@ static int copy_all(struct rebuild *b)
     char name[64];
     int rc = err_from_mdb(mdb_dbi_open(b->read, NULL, 0, &from_main));
 
-    if (rc == 0 && b->write != NULL)
+    if (rc == 0)
         rc = err_from_mdb(mdb_dbi_open(b->write, NULL, 0, &to_main));
     if (rc == 0)
         rc = err_from_mdb(mdb_cursor_open(b->read, from_main, &cursor));
@@ -102,7 +100,7 @@ static int copy_all(struct rebuild *b)
         if (kind == 0)
             rc = copy_table(b, name, table);
         else if (kind == MDB_INCOMPATIBLE)
-            rc = b->write != NULL ? err_from_mdb(mdb_put(b->write, to_main, &key, &val, 0)) : 0;
+            rc = err_from_mdb(mdb_put(b->write, to_main, &key, &val, 0));
         else
             rc = err_from_mdb(kind);
     }
@@ -115,19 +113,19 @@ int rebuild_image(const char *from, const char *to)
     struct rebuild b = {0};
     int rc = env_open(from, MDB_NOSUBDIR | MDB_RDONLY | MDB_NOLOCK | MDB_NOTLS, 0, &b.from);
 
-    if (rc == 0 && to != NULL)
+    if (rc == 0)
         rc = env_open(to, MDB_NOSUBDIR | MDB_NOLOCK | MDB_NORDAHEAD | MDB_NOSYNC, 0, &b.to);
     if (rc == 0)
         rc = err_from_mdb(mdb_txn_begin(b.from, NULL, MDB_RDONLY, &b.read));
-    if (rc == 0 && to != NULL)
+    if (rc == 0)
         rc = err_from_mdb(mdb_txn_begin(b.to, NULL, 0, &b.write));
     if (rc == 0)
         rc = copy_all(&b);
-    if (rc == 0 && to != NULL) {
+    if (rc == 0) {
         rc = err_from_mdb(mdb_txn_commit(b.write));
         b.write = NULL;
     }
-    if (rc == 0 && to != NULL)
+    if (rc == 0)
         rc = err_from_mdb(mdb_env_sync(b.to, 1));
     if (b.write != NULL)
         mdb_txn_abort(b.write);

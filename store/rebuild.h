@@ -1,4 +1,4 @@
-/* rebuild.h - inside store/: an environment's file written anew with full pages, or only read.
+/* rebuild.h - inside store/: an environment's file written anew with full pages.
  *
  * Process: the node.
  * Thread:  any; nobody else has the files open.
@@ -8,8 +8,8 @@
 #ifndef STORE_REBUILD_H
 #define STORE_REBUILD_H
 
-/* from: an environment's file or a checkpoint that is not compressed; to: does not exist yet, or NULL: the rows are only
- * checked. Synced. -EUCLEAN: a row of it is damaged. */
+/* from: an environment's file or a checkpoint that is not compressed; to: does not exist yet.
+ * Synced. -EUCLEAN: a row of it is damaged. */
 int rebuild_image(const char *from, const char *to);
 
 #endif

@@ -16,7 +16,7 @@
  *   RUN says "synced": opened
  *   RUN says "running", of this boot and this file, and a descriptor that was open all the time syncs without error: opened
  *   RUN says anything else, or is lost (a crash, another mount of the file system, a write or sync that failed): made again
- *   it was opened, but its rows are damaged or missing: made again
+ *   it was opened, but its rows are damaged or missing, or the file DAMAGE says so (damage.h): made again
  * Made again: from the newest whole checkpoint that the log goes on from; without one from the whole log; else refused.
  *
  * The log, beside a key space that was opened:
@@ -38,7 +38,7 @@ struct trust_found {
     bool begun;    /* a checkpoint or a log without its begin says that there was something */
     enum mark mark;
     bool survived; /* the descriptor that was kept */
-    bool damaged;  /* it was opened */
+    bool damaged;  /* as opening it, or the last process, has found */
 };
 
 enum trust_store trust_store(const struct trust_found *f);

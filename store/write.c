@@ -3,6 +3,7 @@
 #include <errno.h>
 
 #include "store/apply.h"
+#include "store/digest.h"
 #include "store/dir_time.h"
 #include "store/lease.h"
 #include "store/link.h"
@@ -68,6 +69,7 @@ static int append_row(struct apply *a, const struct log_row *row, struct slice v
 
     usage_log(&a->snap->state.usage, row->event.key.len,
               own || row->event.kept_bytes != 0 ? row->event.value_len - row->event.kept_bytes : 0);
+    digest_event(a->snap, &row->event);
     a->next.sub++;
     return rc;
 }

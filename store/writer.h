@@ -32,6 +32,11 @@ int store_apply(struct store_batch *b, uint64_t index, uint64_t term, uint32_t p
  * without commands. */
 int store_batch_advance(struct store_batch *b, uint64_t index, uint64_t term);
 
+/* The last whole entry that is applied, and the digest of all results so far (store/digest.h); that is 0 before version 0.4. */
+uint64_t store_batch_applied(const struct store_batch *b);
+uint64_t store_batch_digest(const struct store_batch *b);
+uint64_t store_read_digest(const struct store_read *r);
+
 /* The last committed membership, opaque to the store; kept with its index. */
 int store_batch_set_membership(struct store_batch *b, uint64_t index, struct slice membership);
 /* The one before; -ENOENT: none yet. Lives until the batch writes or ends. */
@@ -79,6 +84,9 @@ void store_batch_abort(struct store_batch *b);
 
 /* An I/O error has shown that what is written may be lost: the next opening makes the key space again. NULL is fine. */
 void store_distrust(struct store *s);
+
+/* Whether store_open() has made the key space again because the one that it found was too damaged to be opened. */
+bool store_was_damaged(const struct store *s);
 
 /* ---- another environment ---- */
 

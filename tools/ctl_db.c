@@ -6,6 +6,7 @@
 
 #include "store/checkpoint.h"
 #include "store/inspect.h"
+#include "store/scrub.h"
 #include "tools/ctl_data.h"
 
 struct db {
@@ -292,6 +293,7 @@ static void tell(void *ctx, const char *text)
 static int check_db(struct db *db)
 {
     struct store_check s;
+    struct damage damage;
     uint32_t hash = 0;
     int64_t revision = 0;
     uint64_t index = 0;
@@ -301,6 +303,11 @@ static int check_db(struct db *db)
     if (db->d->opts.json)
         ctl_out_text(db->out, "{\"problems\":[");
     rc = store_check(db->r, tell, db, &s);
+    if (rc == 0 && (rc = scrub_snapshot(db->r, &damage)) == -EUCLEAN) {
+        tell(db, damage.text);
+        s.problems++;
+        rc = 0;
+    }
     if (rc == 0 && s.problems == 0)
         rc = store_hash(db->r, true, &hash, &revision, &index);
     if (rc < 0)

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "proto/command.h"
+#include "store/damage.h"
 #include "tools/ctl.h"
 
 #define CONNECT_WAIT_MS 2000 /* a node that is being restarted comes back within this; else it is said to be away */
@@ -135,6 +136,21 @@ static bool is_connected(void *ctx)
     return c->refused || client_connected(c->client);
 }
 
+/* A node does not answer while it repairs its store, which lies beside its socket. Returns -1 after it has said so. */
+static int fail_if_repairing(const char *socket)
+{
+    const char *slash = strrchr(socket, '/');
+    struct damage_record damage;
+    char dir[PATH_MAX];
+
+    snprintf(dir, sizeof(dir), "%.*sstore", slash != NULL ? (int)(slash + 1 - socket) : 0, socket);
+    damage_read(dir, &damage);
+    if (!damage_is_being_repaired(&damage))
+        return 0;
+    return ctl_fail("the node at %s does not serve until it has repaired its key-value store (%s)%s; see its log", socket,
+                    damage.last.text, damage.step == DAMAGE_FETCH ? ", for which it needs another member" : "");
+}
+
 int ctl_open(const struct ctl_options *opts, struct ctl *c)
 {
     struct client_callbacks callbacks = {.ctx = c, .on_refused = on_refused};
@@ -149,7 +165,8 @@ int ctl_open(const struct ctl_options *opts, struct ctl *c)
     if (client_check_path(c->socket, text, sizeof(text)) < 0)
         return ctl_fail("%s", text);
     if (access(c->socket, F_OK) < 0 && errno == ENOENT)
-        return ctl_fail("no node is running at %s: start it, or select another node with --socket or $QUORUMFS_SOCKET",
+        return fail_if_repairing(c->socket) < 0 ? -1 :
+               ctl_fail("no node is running at %s: start it, or select another node with --socket or $QUORUMFS_SOCKET",
                         c->socket);
     if (access(c->socket, W_OK) < 0)
         return ctl_fail("cannot use %s: %s%s", c->socket, strerror(errno),
@@ -158,7 +175,8 @@ int ctl_open(const struct ctl_options *opts, struct ctl *c)
     if (rc < 0)
         return ctl_fail("cannot use %s: %s", c->socket, strerror(-rc));
     if (client_wait(c->client, is_connected, c, client_now_ms() + wait_ms) < 0)
-        return ctl_fail("the node at %s does not respond: it is stopped or still starting; see its log", c->socket);
+        return fail_if_repairing(c->socket) < 0 ? -1 :
+               ctl_fail("the node at %s does not respond: it is stopped or still starting; see its log", c->socket);
     return c->refused ? -1 : 0;
 }
 

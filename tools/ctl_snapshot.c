@@ -148,7 +148,7 @@ static int copy_file(const char *from, const char *to, bool etcd, struct checkpo
     if (close(out) < 0 && rc == 0)
         rc = -errno;
     if (rc == 0 && !etcd)
-        rc = checkpoint_verify(part, ret_info);
+        rc = checkpoint_verify_rows(part, ret_info);
     if (rc == 0 && rename(part, to) < 0)
         rc = -errno;
     if (rc < 0) {
@@ -215,7 +215,7 @@ static int status(struct ctl_data *d)
 
     if (backup_is_etcd(d->words[2]))
         return status_etcd(d, d->words[2]);
-    rc = checkpoint_verify(d->words[2], &info);
+    rc = checkpoint_verify_rows(d->words[2], &info);
     if (rc < 0)
         return ctl_fail("%s: %s", d->words[2], rc == -EUCLEAN ? "damaged, or not a quorumfs backup" :
                         rc == -EPROTONOSUPPORT ? "written by a newer version of quorumfs" : strerror(-rc));

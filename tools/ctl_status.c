@@ -528,6 +528,23 @@ static void check_speed(struct report *r)
           most_ms, 10 * most_ms);
 }
 
+static void check_integrity(struct report *r)
+{
+    char text[300];
+
+    if (figure_is(r->status, "damaged")) {
+        snprintf(text, sizeof(text), "the key-value store of this node is damaged: %.200s",
+                 figure_text(r->status, "last_damage"));
+        wrong(r, text, "restore a backup, and check the disk. The node has nothing to repair the store from");
+    }
+    for (size_t i = 0; i < r->n_members; i++) {
+        if (!figure_is(r->members[i], "differs"))
+            continue;
+        snprintf(text, sizeof(text), "%.64s and this node have different data", status_member_name(r->members[i]));
+        wrong(r, text, "start all members, so that a majority can decide. If that does not help, replace one of the two");
+    }
+}
+
 static void check_node(struct report *r)
 {
     const char *error = figure_text(r->status, "checkpoint_error");
@@ -644,6 +661,9 @@ static void print_report(struct ctl_out *o, const struct report *r)
                      (double)r->store.quota_bytes / 1048576);
     else
         ctl_out_text(o, "data       %.1f MiB, no quota\n", (double)r->store.logical_bytes / 1048576);
+    if (figure_number(s, "damage_found_total") != 0 && !figure_is(s, "damaged"))
+        ctl_out_text(o, "repairs    %.0f, the last one because %s\n", figure_number(s, "damage_found_total"),
+                     figure_text(s, "last_damage"));
     if (*r->wrong == '\0')
         ctl_out_text(o, "version    %s, the cluster's is %s\n", figure_text(s, "version"),
                      *figure_text(s, "cluster_version") != '\0' ? figure_text(s, "cluster_version") : "not known yet");
@@ -658,6 +678,7 @@ static void print_five_lines(struct ctl *c, const json_t *status, uint64_t until
     read_store(c, &r, until_ms);
     check_clocks(&r, true);
     check_certificates(&r, true);
+    check_integrity(&r);
     check_members(&r);
     check_node(&r);
     check_stalls(&r);

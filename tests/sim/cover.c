@@ -18,7 +18,7 @@
     X(second_change) X(commit_told) X(commit_learned) X(read_of_told) X(lease_question) X(lease_reply) X(lease_granted) X(lease_gone) X(lease_noted)         \
     X(lease_note_taken_back) X(lease_clock_started) X(lease_round) X(own_commands) X(checkpoint_written)      \
     X(store_swapped) X(snapshot_offered) X(snapshot_answered) X(log_trimmed) X(store_from_checkpoint) X(store_from_log) X(member_question)     \
-    X(member_answer) X(map_short) X(append_waits) X(apply_waits)
+    X(member_answer) X(checkpoint_donated) X(batch_met_damage) X(map_short) X(append_waits) X(apply_waits)
 
 enum branch {
 #define BRANCH_ENUM(name) COVER_##name,
@@ -63,6 +63,7 @@ static const struct {
     {"failed_write_trusted", 138},    /* nobody asks the kernel whether its writes came to the disk */
     {"map_without_reserve", 3},       /* the key space takes what grows until nothing goes any more */
     {"waits_for_ever", 3},            /* entries that are held back for a follower are never sent */
+    {"repair_goes_back", 1},          /* a repaired member serves before it has applied what it had applied */
     {"error_told_once", 11},          /* what the kernel said to one process the next one does not learn */
 };
 
@@ -600,4 +601,27 @@ void cover_print(void)
         if (reached[i] == 0)
             printf(" NOT %s", names[i]);
     printf("\n");
+}
+
+int __real_donor_receive(struct node *n, uint64_t from, struct slice payload);
+int __wrap_donor_receive(struct node *n, uint64_t from, struct slice payload);
+int __wrap_donor_receive(struct node *n, uint64_t from, struct slice payload)
+{
+    HIT(checkpoint_donated);
+    return __real_donor_receive(n, from, payload);
+}
+
+void __real_repair_unreadable(struct node *n, const char *what);
+void __wrap_repair_unreadable(struct node *n, const char *what);
+void __wrap_repair_unreadable(struct node *n, const char *what)
+{
+    HIT(batch_met_damage);
+    __real_repair_unreadable(n, what);
+}
+
+int __real_apply_again(struct node *n, uint64_t from, uint64_t until);
+int __wrap_apply_again(struct node *n, uint64_t from, uint64_t until);
+int __wrap_apply_again(struct node *n, uint64_t from, uint64_t until)
+{
+    return mutant_is("repair_goes_back") ? 0 : __real_apply_again(n, from, until);
 }

@@ -14,6 +14,7 @@
 #define FAULTY_TIME (20 * SECOND)
 #define COVER_SEEDS 200 /* so many seeds must reach every branch that is counted */
 #define HEALING_TIME (60 * SECOND)
+#define DAMAGE_SEEDS 5 /* one in so many has a world of damage.c as well */
 #define PLOTS 4 /* so many seeds in a row have one each, beside their world of chance */
 
 static struct stats total;
@@ -95,6 +96,12 @@ static uint64_t run_seed(uint64_t seed, bool verbose)
     make_dir();
     w = world_new(seed, work_dir, verbose, plot);
     plots[seed % PLOTS].run(w);
+    hash = hash * 31 + end_world(w);
+    if (seed % DAMAGE_SEEDS != 1)
+        return hash;
+    make_dir();
+    w = world_new(seed, work_dir, verbose, PLOT_DAMAGE);
+    damage_run(w);
     return hash * 31 + end_world(w);
 }
 
@@ -138,6 +145,8 @@ static void print_stats(uint64_t seeds, double seconds)
            (unsigned long long)s->failures_told, (unsigned long long)s->pages_lost, (unsigned long long)s->made_again);
     printf("sim: %llu clusters with little address space, filled %llu times\n", (unsigned long long)s->narrows,
            (unsigned long long)s->narrows_full);
+    printf("sim: %llu stores damaged and repaired, %llu of them from another member\n", (unsigned long long)s->harmed,
+           (unsigned long long)s->rescues);
     printf("sim: %llu pairs of quick removals, %llu of which a slow follower heard and nobody else\n",
            (unsigned long long)s->relapses, (unsigned long long)s->relapses_met);
 }

@@ -330,7 +330,7 @@ static void fetch_part(struct world *w, struct sim_node *s, uint64_t number)
     char path[256];
     int rc;
 
-    if (s->node == NULL || s->fetch.number != number || number == 0)
+    if ((s->node == NULL && s->rescue == NULL) || s->fetch.number != number || number == 0)
         return;
     for (int i = 0; i < w->n_nodes; i++)
         if (w->nodes[i].id == s->fetch.from && w->nodes[i].node != NULL)
@@ -346,6 +346,10 @@ static void fetch_part(struct world *w, struct sim_node *s, uint64_t number)
         return;
     }
     w->stats.fetched += rc == 1;
+    if (s->rescue != NULL) {
+        rescue_fetched(s->rescue, rc == 1 ? 0 : rc);
+        return;
+    }
     node_fetched(s->node, rc == 1 ? 0 : rc);
     check_node(w, s);
 }
@@ -405,7 +409,9 @@ static void on_fatal(void *ctx, int error, const char *text)
 
     if (s->crash_wanted) /* its disk died: as ordered */
         return;
-    if (error == -EIO && sim_pages_told(s)) {
+    if (error == -EBADE)
+        s->applied_before_repair = s->node->applied_index;
+    if ((error == -EIO && sim_pages_told(s)) || (error == -EBADE && s->damaged)) {
         world_note(s->world, "node %d stops: %s", s->index, text);
         s->crash_wanted = true;
         world_at(s->world, 1, SIM_KILL, s->index, s->life);
@@ -432,6 +438,27 @@ static void on_replaced(void *ctx)
     world_at(s->world, MS, SIM_REPLACED, s->index, s->life);
 }
 
+static void on_rescued(void *ctx)
+{
+    struct sim_node *s = ctx;
+
+    s->world->stats.rescues++;
+    world_at(s->world, MS, SIM_RESCUED, s->index, s->life);
+}
+
+static void start_rescue(struct sim_node *s, uint64_t data_id, const struct clock *clock, const struct network *network,
+                         const struct workers *workers)
+{
+    const struct rescue_options options = {.store_dir = s->dir, .data_id = data_id, .ask_ms = 500, .ctx = s, .done = on_rescued};
+    struct world *w = s->world;
+
+    if (rescue_open(&options, clock, network, workers, &s->rescue) < 0)
+        world_violation(w, "node %d cannot ask for a checkpoint", s->index);
+    for (int m = 0; m < w->n_nodes; m++)
+        if (w->nodes[m].node != NULL)
+            rescue_peer_connected(s->rescue, w->nodes[m].id, APPLY_VERSION);
+}
+
 struct sim_node *world_first_member(struct world *w)
 {
     for (int i = 0; i < w->n_nodes; i++)
@@ -454,6 +481,7 @@ void world_start_node(struct world *w, int i)
         .keep_store = sim_pages_keep, .keep_ctx = s,
         .kept_store_fd = sim_pages_kept_fd(s->pages), .store_map_bytes = w->map_bytes != 0 ? w->map_bytes : (size_t)256 << 20, .log_segment_bytes = w->segment_bytes,
         .log_cache_bytes = 32 * 1024, .append_piece_bytes = w->append_piece_bytes, .lease_note_ms = 1500,
+        .scrub_bytes_per_s = 256 * 1024, .scrub_rest_ms = 2000, .compare_ms = 300,
         .checkpoint_entries = w->checkpoint_entries, .catchup_entries = w->catchup_entries};
     struct clock clock = {s, clock_now, clock_wall, clock_random, clock_set_timer, clock_secret};
     struct network network = {s, network_send, network_set_peers, network_push_out, NULL, network_fetch, network_fetch_end, NULL,
@@ -468,7 +496,7 @@ void world_start_node(struct world *w, int i)
     struct disk disk = sim_disk_table(s->disk);
     int rc;
 
-    if (s->node != NULL || s->id == 0)
+    if (s->node != NULL || s->rescue != NULL || s->id == 0)
         return;
     for (int m = 0; m < w->n_first; m++)
         members[m] = (struct node_member){.id = w->first[m].id, .name = "sim", .peer_url = w->first[m].url, .voter = true};
@@ -492,8 +520,19 @@ void world_start_node(struct world *w, int i)
         world_at(w, rng_below(&w->rng, 1 * SECOND), SIM_START, i, 0);
         return;
     }
+    if (s->damaged && (rc == -EBADE || rc == -EREMOTE)) {
+        world_note(w, "node %d: %s", i, text);
+        if (rc == -EREMOTE)
+            start_rescue(s, config.data_id, &clock, &network, &workers);
+        else
+            world_at(w, 100 * MS, SIM_START, i, 0);
+        return;
+    }
     if (rc < 0)
         world_violation(w, "node %d does not start: %s (%s)", i, text, strerror(-rc));
+    if (s->node->applied_index < s->applied_before_repair)
+        world_violation(w, "node %d goes back in time after a repair", i);
+    s->applied_before_repair = 0;
     sim_disk_die_after(s->disk, 0); /* it did not come to that */
     s->crash_wanted = false;
     if (store_origin(s->node->store) == STORE_FROM_CHECKPOINT || store_origin(s->node->store) == STORE_FROM_LOG) {
@@ -857,7 +896,7 @@ static void frame_arrives(struct world *w, struct sim_node *s, const struct sim_
 static void handle(struct world *w, const struct sim_event *e)
 {
     struct sim_node *s = &w->nodes[e->node];
-    bool current = s->node != NULL && e->life == s->life;
+    bool current = (s->node != NULL || s->rescue != NULL) && e->life == s->life;
 
     if (e->kind <= SIM_DONE && s->paused_until > w->now) { /* its whole process is stopped: all that comes waits */
         struct sim_event later = *e;
@@ -872,12 +911,16 @@ static void handle(struct world *w, const struct sim_event *e)
     }
     switch (e->kind) {
     case SIM_TIMER:
-        if (current && e->number == s->timer_number)
+        if (current && e->number == s->timer_number && s->rescue != NULL)
+            rescue_timer(s->rescue);
+        else if (current && e->number == s->timer_number)
             node_timer(s->node);
         break;
     case SIM_FRAME:
         if (s->node != NULL && e->life == s->id)
             frame_arrives(w, s, e);
+        else if (s->rescue != NULL && rescue_receive(s->rescue, e->number, e->type, slice_make(e->data, e->len)) < 0)
+            world_violation(w, "node %d refuses a frame of type %u during its repair", s->index, e->type);
         break;
     case SIM_RUN:
         if (current)
@@ -940,6 +983,11 @@ static void handle(struct world *w, const struct sim_event *e)
             world_at(w, rng_below(&w->rng, 2 * SECOND), SIM_START, e->node, 0);
         }
         return;
+    case SIM_RESCUED:
+        rescue_close(s->rescue);
+        s->rescue = NULL;
+        world_start_node(w, e->node);
+        break;
     case SIM_START:
         world_start_node(w, e->node);
         break;
@@ -959,7 +1007,8 @@ void world_run(struct world *w, uint64_t until)
         mark[1] = (uint64_t)e.kind << 32 | (uint64_t)e.node << 16 | e.type;
         mark[2] = e.number;
         /* A checkpoint file's checksum is of its environment's number as well, and that is not of our dice. */
-        mark[3] = e.data != NULL && e.type != PEER_SNAPSHOT_OFFER && e.type != PEER_SNAPSHOT_REPLY ?
+        mark[3] = e.data != NULL && e.type != PEER_SNAPSHOT_OFFER && e.type != PEER_SNAPSHOT_REPLY &&
+                          e.type != PEER_CHECKPOINT_MADE ?
                       crc32c(0, e.data, e.len) : 0;
         trace(w, mark, sizeof mark);
         handle(w, &e);
@@ -1042,6 +1091,8 @@ struct world *world_new(uint64_t seed, const char *dir, bool verbose, enum world
         relapse_world(w);
     else if (plot == PLOT_NARROW)
         narrow_world(w);
+    else if (plot == PLOT_DAMAGE)
+        damage_world(w);
     else
         throw_dice(w);
     w->checker = checker_new();

@@ -11,6 +11,7 @@
 #define SIM_WORLD_H
 
 #include "raft/node.h"
+#include "raft/rescue.h"
 
 #define WORLD_MAX_NODES 7
 #define VALUE_END '#'
@@ -85,6 +86,9 @@ struct sim_node {
     struct sim_disk *disk;
     struct sim_pages *pages;
     struct node *node;  /* NULL: down */
+    struct rescue *rescue; /* runs in its place */
+    bool damaged;          /* on purpose: it may stop to repair its store */
+    uint64_t applied_before_repair;
     uint64_t life, instance;
     unsigned protocol; /* that its program speaks to other members */
     char url[32];
@@ -124,10 +128,11 @@ struct stats {
     uint64_t standstills, standstills_met, standstill_keepalives;
     uint64_t relapses, relapses_met;
     uint64_t narrows, narrows_full;
+    uint64_t harmed, rescues;
     uint64_t kills, remounts, failed_writes, failures_told, pages_lost, made_again;
 };
 
-enum world_plot { PLOT_CHANCE, PLOT_DUEL, PLOT_STANDSTILL, PLOT_RELAPSE, PLOT_NARROW }; /* chance alone, or a schedule that chance does not find */
+enum world_plot { PLOT_CHANCE, PLOT_DUEL, PLOT_STANDSTILL, PLOT_RELAPSE, PLOT_NARROW, PLOT_DAMAGE }; /* chance alone, or a schedule that chance does not find */
 
 struct world {
     uint64_t seed, rng, now, order, trace;
@@ -170,7 +175,7 @@ void world_violation(struct world *w, const char *format, ...)
 void world_note(struct world *w, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* A call in so many microseconds; kind and number are the caller's. */
 enum { SIM_TIMER = 1, SIM_FRAME, SIM_RUN, SIM_DONE, SIM_FAULT, SIM_CLIENT, SIM_START, SIM_HOLDER, SIM_FLAP, SIM_STOP, SIM_MEMBERS, SIM_GONE,
-       SIM_CONNECT, SIM_FETCH, SIM_REPLACED, SIM_GREET, SIM_KILL };
+       SIM_CONNECT, SIM_FETCH, SIM_REPLACED, SIM_GREET, SIM_KILL, SIM_RESCUED };
 void world_at(struct world *w, uint64_t delay, int kind, int node, uint64_t number);
 /* Runs until that time, or until nothing is left to do. */
 void world_run(struct world *w, uint64_t until);
@@ -249,6 +254,10 @@ void relapse_run(struct world *w);
 /* ---- narrow.c ---- */
 void narrow_world(struct world *w);
 void narrow_run(struct world *w);
+
+/* ---- damage.c ---- */
+void damage_world(struct world *w);
+void damage_run(struct world *w);
 
 /* ---- duel.c ---- */
 void duel_world(struct world *w);

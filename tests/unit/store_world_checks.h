@@ -8,6 +8,7 @@
 #include "store/eventlog.h"
 #include "store/export.h"
 #include "store/inspect.h"
+#include "store/scrub.h"
 #include "tests/unit/store_world.h"
 
 static inline void check_kv(const struct kv *kv, const struct mkey *k, const struct version *v)
@@ -515,6 +516,7 @@ static inline void check_everything_fits(struct world *w)
 
     assert_int_equal(0, store_read_begin(w->f.store, &r));
     assert_int_equal(0, store_check(r, tell_problem, NULL, &sums));
+    assert_int_equal(0, scrub_snapshot(r, &(struct damage){0}));
     assert_int_equal(0, sums.problems);
     store_read_end(r);
 }
@@ -655,6 +657,7 @@ static inline void check_hashes(struct world *w)
 
     assert_int_equal(0, store_read_begin(w->f.store, &a));
     assert_int_equal(0, store_read_begin(w->twin.store, &b));
+    assert_int_equal(store_read_digest(a), store_read_digest(b));
     assert_int_equal(0, store_hash(a, true, &hash_a, &revision, &index));
     assert_int_equal(0, store_hash(b, true, &hash_b, &revision, &index));
     if (w->m.compacted > 0)

@@ -707,12 +707,13 @@ static void a_damaged_key_space_takes_the_place_of_no_whole_checkpoint(void **st
     damage_values(&f);
     assert_int_equal(-EBADE, checkpoint_write(f.store, &info));
     assert_int_equal(1, count_names(&f, "checkpoint-"));
+    store_distrust(f.store);
     store_close(f.store);
     assert_int_equal(0, open_at(&f, 21));
     assert_int_equal(STORE_FROM_CHECKPOINT, store_origin(f.store));
     assert_int_equal(whole, digest(f.store, &meta));
-    damage_values(&f); /* again: then there may be nothing better */
-    assert_int_equal(0, checkpoint_write(f.store, &info));
+    damage_values(&f);
+    assert_int_equal(-EBADE, checkpoint_write(f.store, &info));
     end(&f);
 }
 
