@@ -113,8 +113,17 @@ void announce_tell(struct announce *a, struct inode_table *t, struct announced *
         inode_hold(keep);
     leave_node(t, d);
     take_node(d, told);
+    d->glimpsed = (struct seen){0};
     if (keep != NULL)
         inode_release(t, keep);
+}
+
+void announce_glimpse(struct announce *a, const struct inode *dir, struct slice name, const struct seen *found)
+{
+    struct announced *d = dir->n_announced != 0 ? announce_find(a, dir, name) : NULL;
+
+    if (d != NULL && d->told.type == 0 && found->type != S_IFDIR)
+        d->glimpsed = (struct seen){.type = found->type, .ino = found->ino};
 }
 
 void announce_drop(struct announce *a, struct inode_table *t, struct announced *d)

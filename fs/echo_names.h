@@ -32,6 +32,7 @@ struct announced {
     struct inode *dir;
     struct slice name;        /* owned */
     struct seen told;         /* announced */
+    struct seen glimpsed;     /* a file that a user has found there since the name was announced as absent; without its node */
     bool content, attributes; /* changed since told */
     bool behind;              /* what it is now is not what its steps lead to (echo_steps.h) */
     unsigned steps;           /* that are to be taken first; then it is in no queue */
@@ -59,6 +60,8 @@ struct announced *announce_find(const struct announce *a, const struct inode *di
 struct announced *announce_add(struct announce *a, struct inode *dir, struct slice name, const struct seen *told);
 /* Watchers have been told something else now. */
 void announce_tell(struct announce *a, struct inode_table *t, struct announced *d, const struct seen *told);
+/* A user has looked the name up and found that. */
+void announce_glimpse(struct announce *a, const struct inode *dir, struct slice name, const struct seen *found);
 void announce_drop(struct announce *a, struct inode_table *t, struct announced *d);
 /* Not to be tried before a moment. */
 void announce_later(struct announce *a, struct announced *d, uint64_t not_before_ms);

@@ -176,6 +176,11 @@ static int choose(struct mount *m, struct announced *d, struct choice *c)
         return rc == -EINVAL || rc == -ENAMETOOLONG ? 0 : rc;
     if (c->now.seen.type != S_IFREG && (d->told.type != S_IFREG || node == NULL || node->parent == NULL))
         d->content = false; /* of a file that had the name meanwhile */
+    if (c->now.seen.type == 0 && d->glimpsed.type != 0) { /* A watcher may have read the file, and must learn that it is gone. */
+        const struct seen glimpsed = d->glimpsed;
+
+        announce_tell(&m->announce, &m->inodes, d, &glimpsed);
+    }
     if (seen_same(&d->told, &c->now.seen)) {
         if (c->now.seen.type == 0 || (!d->content && !d->attributes))
             return 0;

@@ -222,6 +222,7 @@ static void reply_name(struct mount *m, fuse_req_t req, struct inode *dir, struc
         fuse_reply_err(req, ENOMEM);
         return;
     }
+    announce_glimpse(&m->announce, dir, name, &v->seen);
     named_looked_up(m, req, i);
     stale_looked_up(m, req, name, i);
     walk_looked_up(m, req, i, confirmed);
