@@ -73,9 +73,12 @@ func TestDirectoryOfVersion02(t *testing.T) {
 	testDirectory(t, "0.2", `./%P %y %m %u:%g %s %TY %l\n`, "dir/moved/file", func(*cluster.Node) {})
 }
 
-// And one of this version, which later ones open too: names of a file, appended pieces, times of directories, users and roles.
-func TestDirectoryOfVersion03(t *testing.T) {
-	testDirectory(t, "0.3", `./%P %y %m %u:%g %s %TY %n %l\n`, "dir/linked", func(n *cluster.Node) {
+func TestDirectoryOfVersion03(t *testing.T) { testDirectoryWithUsers(t, "0.3") }
+func TestDirectoryOfVersion04(t *testing.T) { testDirectoryWithUsers(t, "0.4") }
+
+// From version 0.3 on a directory also has names of a file, appended pieces, times of directories, users and roles.
+func testDirectoryWithUsers(t *testing.T, version string) {
+	testDirectory(t, version, `./%P %y %m %u:%g %s %TY %n %l\n`, "dir/linked", func(n *cluster.Node) {
 		if out := n.MustCtl("user", "get", "alice"); !strings.Contains(out, "reader") {
 			t.Fatalf("alice is %s", out)
 		}
@@ -170,9 +173,12 @@ func restoreWords(n *cluster.Node, file string, more ...string) []string {
 }
 
 // Users, their passwords and roles are in a backup, and reach a member that joins, which gets a checkpoint.
-func TestUsersOfABackupReachNewMembers(t *testing.T) {
+func TestUsersOfABackupReachNewMembers(t *testing.T)     { testUsersOfABackup(t, "0.3") }
+func TestUsersOfABackupOf04ReachNewMembers(t *testing.T) { testUsersOfABackup(t, "0.4") }
+
+func testUsersOfABackup(t *testing.T, version string) {
 	c := cluster.New(t, cluster.Options{Nodes: 1})
-	if out, err := restore(c.Nodes[0], unpacked(t, "0.3-single.snapshot.xz")); err != nil {
+	if out, err := restore(c.Nodes[0], unpacked(t, version+"-single.snapshot.xz")); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	c.StartAll()
