@@ -426,6 +426,7 @@ static void close_all(struct program *p)
 {
     p->phase = PHASE_CLOSED;
     transport_close(p->transport, NULL, NULL); /* first: it calls the node */
+    node_seal(p->node);
     node_close(p->node);
     socket_server_close(p->server); /* after the node: it sends what the node has ended */
     env_uv_close(p->env);

@@ -277,6 +277,16 @@ int log_set_hard_state(struct log *l, struct log_hard_state hs)
     return error < 0 ? error : log_hard_store(l, hs, flush);
 }
 
+int log_seal(struct log *l)
+{
+    bool known;
+
+    pthread_mutex_lock(&l->mutex);
+    known = l->durable_flush == l->hard.now.durable_flush;
+    pthread_mutex_unlock(&l->mutex);
+    return known ? 0 : log_set_hard_state(l, log_hard_state(l));
+}
+
 /* Puts one record behind those that wait; the caller holds the mutex and has checked for room. */
 static void put_record(struct log *l, const struct log_record *r, struct slice payload)
 {

@@ -44,6 +44,9 @@ struct log;
  * is not empty after 0. */
 int log_open(struct disk *disk, const char *dir, const struct log_options *options, struct log **ret_log,
              char *ret_text, size_t text_size);
+/* Records in the hard state that the last flush was durable, so that the next start does not take damage in it for a torn write.
+ * Errors are those of log_set_hard_state(). */
+int log_seal(struct log *l);
 void log_close(struct log *l); /* flushes nothing: what was not flushed was not acknowledged */
 
 uint64_t log_first_index(const struct log *l); /* 1 until the log is trimmed */

@@ -112,6 +112,8 @@ int node_start(struct node *n);
 /* Fails what waits with STATUS_STOPPED and frees; all work must have been drained (done() called). A leader
  * should be asked to node_transfer() first. */
 void node_close(struct node *n);
+/* Before node_close() at a clean stop: records the last flush of the log as durable. NULL is fine. */
+void node_seal(struct node *n);
 bool node_is_idle(const struct node *n); /* no work item is out */
 
 void node_timer(struct node *n);

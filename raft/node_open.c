@@ -457,6 +457,14 @@ int node_start(struct node *n)
     return 0;
 }
 
+void node_seal(struct node *n)
+{
+    int rc = n != NULL && !n->failed ? log_seal(n->log) : 0;
+
+    if (rc < 0 && n->config.logger != NULL) /* the next start treats the stop as a crash */
+        log_warn(n->config.logger, "cannot record the end of the raft log: %s", strerror(-rc));
+}
+
 void node_close(struct node *n)
 {
     if (n == NULL)

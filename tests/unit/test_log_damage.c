@@ -129,6 +129,20 @@ static void a_last_flush_known_to_be_durable_by_the_vote_is_not_dropped(void **s
     disk_memory_free(m);
 }
 
+static void damage_to_the_last_flush_after_a_clean_stop_is_no_torn_write(void **state)
+{
+    size_t end[4], len;
+    struct disk_memory *m = three_flushes(end);
+    struct log *l = must_open(m, &options);
+
+    assert_int_equal(log_seal(l), 0);
+    log_close(l);
+    disk_memory_content(m, SEG1, &len)[end[2] + 60] ^= 1;
+    assert_int_equal(try_open(m), -EUCLEAN);
+    assert_non_null(strstr(text, "3 was durable"));
+    disk_memory_free(m);
+}
+
 static struct disk_memory *several_segments(void)
 {
     struct disk_memory *m = disk_memory_new();
@@ -334,6 +348,7 @@ int main(void)
         cmocka_unit_test(a_file_cut_short_anywhere_in_the_last_flush_is_a_torn_tail),
         cmocka_unit_test(damage_to_anything_durable_refuses_with_place_and_remedy_and_changes_nothing),
         cmocka_unit_test(a_last_flush_known_to_be_durable_by_the_vote_is_not_dropped),
+        cmocka_unit_test(damage_to_the_last_flush_after_a_clean_stop_is_no_torn_write),
         cmocka_unit_test(an_older_segment_must_be_whole_to_where_the_next_says_that_it_ends),
         cmocka_unit_test(damage_among_entries_of_a_checkpoint_costs_nothing),
         cmocka_unit_test(a_lost_segment_before_a_checkpoint_costs_nothing_and_goes_with_the_next_trim),
