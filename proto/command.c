@@ -70,6 +70,8 @@ uint32_t command_version(const struct command *cmd)
         version = VERSION_0_3; /* who overlooks the flag would do what others do not */
     if (is_file_kind(cmd->kind) && (cmd->file.dir_ino != 0 || cmd->file.dir_ino2 != 0))
         version = VERSION_0_3; /* others would not look at the directories */
+    if (cmd->kind == COMMAND_FILE_RENAME && (cmd->file.flags & FILE_EXPECT_REV) != 0)
+        version = VERSION_0_4; /* Older members would ignore the flag. */
     if (cmd->kind == COMMAND_TXN && command_txn_is_long(&cmd->txn))
         version = VERSION_0_3; /* others answer that it has too many operations */
     if (is_file_kind(cmd->kind) && cmd->file.acl.len != 0)

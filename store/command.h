@@ -225,7 +225,7 @@ enum file_flags {
  *   SYMLINK  path value attrs                        attrs.mode says S_IFLNK, S_IFIFO, S_IFSOCK
  *   UNLINK   path ino                                IS_DIRECTORY for a directory
  *   RMDIR    path ino                                NOT_EMPTY, NOT_DIRECTORY
- *   RENAME   path ino path2 ino2 flags [value attrs] ino2: who had the target's name, 0 nobody
+ *   RENAME   path ino path2 ino2 flags [value attrs] ino2: who had the target's name, 0 nobody; EXPECT_REV: of the source
  *   SETATTR  path ino attrs                          of files and directories, implicit ones too
  *   SETXATTR path ino path2 value flags              path2: the attribute's name. Of all nodes that SETATTR takes
  *   REMOVEXATTR path ino path2                       NO_ATTRIBUTE

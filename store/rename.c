@@ -192,6 +192,9 @@ static uint16_t check_source(const struct rename *r)
     const struct side *from = &r->from, *to = &r->to;
     const bool exchange = (r->op->flags & FILE_EXCHANGE) != 0;
 
+    if ((r->op->flags & FILE_EXPECT_REV) != 0 && snap_cluster_reached(r->a->snap, VERSION_0_4) &&
+        r->op->expect_rev != (from->exists && !from->as_dir ? from->at.key.chain.last.main : 0))
+        return STATUS_STALE;
     if (!from->exists)
         return (r->op->flags & FILE_WITH_VALUE) != 0 && r->op->ino == 0 ? STATUS_OK : STATUS_NO_ENTRY;
     if (r->op->ino != 0 && r->op->ino != from->ino)
