@@ -2,13 +2,15 @@
  * this mount see it meanwhile.
  *
  * A moment, because programs write a temporary file, close it and rename it: the rename then takes the content along, and both
- * are one revision. Whatever else changes names lets go first what was closed before it. What makes a name is sent behind that
- * and answered when it is committed too; what takes a name away or moves it is only sent then. So no name replaces another, and
- * none disappears, before the content that was written before. */
+ * are one revision. Whatever else changes names lets go first what was closed before it. An exclusive creation of a file is
+ * sent behind that and answered when it is committed too; all other changes of names are only sent then, and fail if it was
+ * refused (refusal.h). So no name replaces another, and none disappears, before the content that was written before. */
 #include <errno.h>
 #include <poll.h>
 
 #include "fs/ahead.h"
+#include "fs/condition.h"
+#include "fs/refusal.h"
 
 #define BEHIND_MS 5           /* between close() and the commit, if nothing makes it sooner */
 #define BEHIND_FILES_MAX 4096 /* closed and not sent yet; then close() waits */
@@ -40,7 +42,7 @@ bool behind_close(struct mount *m, struct inode *i)
 {
     struct waiting *c;
 
-    if (!m->opt.commit_at_fsync || m->stopping || i->expect_rev != 0 || inode_is_dead(&m->inodes, i))
+    if (!m->opt.commit_at_fsync || m->stopping || condition_of(m, i) != NULL || inode_is_dead(&m->inodes, i))
         return false;
     if (i->buffer->closed)
         return true;
@@ -119,6 +121,18 @@ bool behind_wait(struct waiting *w, wait_then again)
     return true;
 }
 
+bool behind_holds_up(struct waiting *w, const struct inode *but, wait_then again)
+{
+    int error;
+
+    if (behind_wait(w, again))
+        return true;
+    error = refusal_for_order(w, but);
+    if (error != 0)
+        wait_fail(w, error);
+    return error != 0;
+}
+
 /* The cluster cannot be reached: what was closed waits for it for long, its users do not. */
 static bool is_over(const struct waiting *w, uint64_t now_ms)
 {
@@ -178,8 +192,7 @@ int behind_timeout_ms(const struct mount *m)
 
 static void synced(struct waiting *w, int error)
 {
-    fuse_reply_err(w->req, error);
-    wait_free(w);
+    wait_fail(w, error != 0 ? error : refusal_for_order(w, NULL));
 }
 
 void behind_sync(struct mount *m, fuse_req_t req)
@@ -211,25 +224,4 @@ void behind_end(struct mount *m)
     }
     if (commit_any(m))
         log_warn(&m->log, "%s was unmounted before all changes were committed: some of them may be lost", m->opt.mountpoint);
-}
-
-/* ---- what nobody waited for and went wrong ---- */
-
-void behind_failed(struct mount *m, const struct inode *i, int error)
-{
-    m->late[m->next_late] = (struct late_error){i->id, error};
-    m->next_late = (m->next_late + 1) % LATE_ERRORS;
-}
-
-int behind_error(struct mount *m, const struct inode *i)
-{
-    int error = 0;
-
-    for (size_t k = 0; k < LATE_ERRORS; k++) {
-        if (m->late[k].node != i->id)
-            continue;
-        error = m->late[k].error;
-        m->late[k].node = 0;
-    }
-    return error;
 }

@@ -95,6 +95,7 @@ void buffer_free(struct buffer *b)
     b->budget->used_bytes -= b->cap;
     spans_clear(&b->written_at);
     spans_clear(&b->sent);
+    spans_clear(&b->fenced.appends);
     free((void *)b->acl.data);
     free(b->data);
     free(b);
@@ -161,6 +162,7 @@ int buffer_append(struct buffer *b, struct slice data, size_t max_bytes)
     int rc = put(b, size, data, max_bytes);
 
     b->appended += b->size - size;
+    b->appended_ever += b->size - size;
     return rc;
 }
 
@@ -228,7 +230,7 @@ void buffer_touch(struct buffer *b, int64_t now_ns, uint64_t now_ms)
     if (!b->dirty)
         b->dirty_since_ms = now_ms;
     b->dirty = true;
-    b->untouched = false;
+    b->untouched = b->unwanted = false;
     b->changes++;
     b->mtime_ns = now_ns;
     b->attrs.has &= ~(uint32_t)ATTR_MTIME;
@@ -240,7 +242,62 @@ bool buffer_has_grown(const struct buffer *b)
            b->size > b->base_bytes;
 }
 
+/* ---- under locks ---- */
+
+int64_t buffer_fence_lease(const struct buffer *b)
+{
+    return b->fenced.changes > b->committed ? b->fenced.lease : 0;
+}
+
+void buffer_fence(struct buffer *b, int64_t lease, pid_t thread, size_t appended_bytes)
+{
+    struct fenced *f = &b->fenced;
+
+    if (buffer_fence_lease(b) == 0) { /* An earlier lease stays, because it is the same one or has ended. */
+        spans_clear(&f->appends);
+        f->lease = lease;
+    }
+    f->changes = b->changes;
+    f->thread = thread;
+    if (appended_bytes != 0)
+        spans_add(&f->appends, b->appended_ever - appended_bytes, b->appended_ever);
+    else
+        spans_add(&f->appends, 0, SPANS_TO_END);
+}
+
+bool buffer_remove_fenced(struct buffer *b)
+{
+    const struct spans *fenced = &b->fenced.appends;
+    const uint64_t first = b->appended_ever - b->appended;
+    uint8_t *tail = b->data + (b->size - b->absent_bytes - b->appended);
+    uint64_t at = first;
+    size_t left = 0;
+
+    if (!b->append_only || fenced->all)
+        return false;
+    for (size_t i = 0; i <= fenced->n; i++) {
+        const struct span gap = i < fenced->n ? fenced->at[i] : (struct span){b->appended_ever, b->appended_ever};
+
+        if (gap.start > at) {
+            memmove(tail + left, tail + (at - first), (size_t)(gap.start - at));
+            left += (size_t)(gap.start - at);
+        }
+        at = gap.end > at ? gap.end : at;
+    }
+    b->size -= b->appended - left;
+    b->appended = left;
+    b->fenced.changes = 0;
+    return left != 0;
+}
+
 /* ---- beside the commits of others ---- */
+
+size_t buffer_placed_bytes(const struct buffer *b)
+{
+    const bool is_cut = spans_end(&b->written_at) == SPANS_TO_END || spans_end(&b->sent) == SPANS_TO_END;
+
+    return is_cut ? b->size : b->size - b->appended;
+}
 
 bool buffer_is_overtaken(const struct buffer *b)
 {
@@ -390,6 +447,8 @@ int buffer_take_over(struct buffer *b, const struct buffer *older, size_t max_by
             rc = buffer_append(b, slice_make(older->data + placed - older->absent_bytes, older->appended), max_bytes);
         b->changes = (b->changes > older->changes ? b->changes : older->changes) + 1;
         b->committed = 0; /* whoever waits for a change of one of the two waits for the next commit */
+        if (buffer_fence_lease(older) != 0)
+            buffer_fence(b, older->fenced.lease, older->fenced.thread, 0);
     }
     spans_clear(&own);
     return rc;

@@ -42,6 +42,15 @@ struct doubt {
     struct client_number number; /* zeros: there is none */
     struct command cmd;          /* without its content */
     uint64_t changes;
+    uint64_t condition; /* the number of its condition, or 0 */
+};
+
+/* What was written under locks (fence.h). */
+struct fenced {
+    int64_t lease;
+    uint64_t changes;     /* The last change under a lock had this number. */
+    pid_t thread;         /* It was made by this thread. */
+    struct spans appends; /* These of all the bytes that were ever appended to the buffer; all, after any other change. */
 };
 
 struct buffer {
@@ -77,6 +86,11 @@ struct buffer {
     struct slice acl;   /* of a new file: the access list that it inherited when it was created. Owned; empty: none */
     uint64_t dirty_since_ms;
     struct changer by; /* who wrote last */
+    struct fenced fenced;
+    uint64_t appended_ever; /* the number of bytes, including committed ones */
+    uint64_t reported;      /* A caller has been told that the commit of the changes up to this number failed. */
+    bool unwanted;          /* It has only been truncated at open, and the first write has failed, so it is not committed. */
+    bool creating;          /* A command that creates the file is under way or in doubt. */
 };
 
 /* Starts with a copy of the base. */
@@ -103,6 +117,15 @@ void buffer_zero(struct buffer *b, uint64_t start, uint64_t end);
 void buffer_clear(struct buffer *b);
 /* Marks a change of content at a time; an mtime given before it no longer holds. */
 void buffer_touch(struct buffer *b, int64_t now_ns, uint64_t now_ms);
+/* The last change was made under a lock. It has appended that many bytes; 0 stands for any other change. */
+void buffer_fence(struct buffer *b, int64_t lease, pid_t thread, size_t appended_bytes);
+/* Returns the lease that the next commit depends on, or 0. */
+int64_t buffer_fence_lease(const struct buffer *b);
+/* Removes what was appended under locks. Returns false if nothing would remain, or if the rest may depend on it. No commit may be
+ * under way. */
+bool buffer_remove_fenced(struct buffer *b);
+/* Returns where the appended bytes begin whose offset is not final, because other nodes' appends can still get before them. */
+size_t buffer_placed_bytes(const struct buffer *b);
 /* The revision without which the content would undo what others have written; 0: none. */
 int64_t buffer_builds_on(const struct buffer *b);
 /* A commit has begun, of the content up to there; and it has ended. */

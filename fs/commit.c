@@ -1,25 +1,18 @@
 /* From a write buffer to the cluster. One proposal a node at a time; who wants the node committed waits for the one under
  * way, and for another if more was written meanwhile. */
 #include <errno.h>
+#include <stdlib.h>
 
 #include "base/parts.h"
 #include "fs/acl.h"
 #include "fs/ahead.h"
+#include "fs/condition.h"
+#include "fs/fence.h"
 #include "fs/misplaced.h"
+#include "fs/refusal.h"
 
 #define SWEEP_MS 5000
 #define APPEND_BEHIND_MIN_BYTES 65536 /* a shorter file is read at once */
-
-int commit_possible(const struct mount *m)
-{
-    const struct client_info *info = client_get_info(m->client);
-
-    if (m->opt.read_only)
-        return EROFS;
-    if (m->leaderless_since_ms == 0)
-        return 0;
-    return client_now_ms() > m->leaderless_since_ms + 3 * (info != NULL ? info->election_ms : 1000) ? EROFS : 0;
-}
 
 /* ---- buffers ---- */
 
@@ -144,21 +137,110 @@ void commit_drop_buffer(struct inode *i)
     buffer_free(i->buffer);
     i->buffer = NULL;
     list_remove(&i->appending);
-}
+    LIST_FOREACH(it, &i->handles) {
+        struct handle *h = LIST_ITEM(it, struct handle, link);
 
-void commit_expected(struct mount *m, struct inode *i)
-{
-    i->expect_rev = 0;
-    m->expecting--;
-    inode_release(&m->inodes, i);
+        h->wrote = h->wrote_fenced = false;
+    }
 }
 
 /* Nobody writes to it and it will not be committed. */
 static void drop_if_over(const struct mount *m, struct inode *i)
 {
     if (i->buffer != NULL && i->n_writers == 0 && !i->committing &&
-        (inode_is_dead(&m->inodes, i) || !i->buffer->dirty))
+        (inode_is_dead(&m->inodes, i) || !i->buffer->dirty || i->buffer->unwanted))
         commit_drop_buffer(i);
+}
+
+/* ---- content that cannot be committed ---- */
+
+static void discard(struct mount *m, struct inode *i, int error)
+{
+    refusal_fail_handles(i, error, false);
+    if (i->fresh)
+        nodes_detach(m, i);
+    commit_drop_buffer(i);
+}
+
+static void log_loss(const struct mount *m, const struct inode *i, int error)
+{
+    log_warn(&m->log, "changes to %.*s are lost: %s", (int)i->name.len, i->name.data, strerror(error));
+}
+
+/* Discards what was written under a lock that is lost. Lines that other processes have appended stay. */
+static void discard_fenced(struct mount *m, struct inode *i)
+{
+    struct buffer *b = i->buffer;
+    unsigned flags = REFUSAL_INCOMPLETE;
+
+    if (b == NULL || i->committing || b->doubt.number.sequence != 0 || !fence_is_lost(m, buffer_fence_lease(b)))
+        return;
+    log_loss(m, i, EIO);
+    fence_discarded(m, i, b->fenced.thread);
+    if (m->opt.commit_at_fsync)
+        flags |= REFUSAL_STOPS_WRITER;
+    if (buffer_remove_fenced(b)) {
+        refusal_fail_handles(i, EIO, true);
+        cached_pages_end(m, i, NULL);
+        return;
+    }
+    refusal_add(m, i, EIO, flags | REFUSAL_UNREPORTED, 0);
+    discard(m, i, EIO);
+    cached_pages_end(m, i, NULL);
+}
+
+void commit_discard_fenced(struct mount *m)
+{
+    struct inode **nodes = malloc(m->inodes.count * sizeof(struct inode *));
+    size_t n = 0;
+
+    if (nodes == NULL)
+        return; /* Each buffer is discarded when its commit is refused. */
+    for (size_t s = 0; s < m->inodes.size; s++) {
+        for (struct inode *i = m->inodes.by_id[s]; i != NULL; i = i->id_next) {
+            if (i->buffer != NULL && !inode_is_dead(&m->inodes, i)) {
+                inode_hold(i);
+                nodes[n++] = i;
+            }
+        }
+    }
+    for (size_t k = 0; k < n; k++) {
+        discard_fenced(m, nodes[k]);
+        inode_release(&m->inodes, nodes[k]);
+    }
+    free(nodes);
+}
+
+/* Marks the condition of a file that cannot be committed any more. Returns whether it has one. */
+static bool fail_condition(struct condition *condition)
+{
+    if (condition != NULL)
+        condition->failed = true;
+    return condition != NULL;
+}
+
+/* A commit has failed. The buffer stays for another attempt while somebody can still be told of its outcome. With commit=fsync, a
+ * later close() that is still to be committed sends all that was written, and waits longer for the cluster than fsync() does. */
+static void failed(struct mount *m, struct inode *i, int error, const struct waiting *c)
+{
+    const struct buffer *b = i->buffer;
+    const bool is_away = error == ETIMEDOUT || error == EROFS, is_dead = inode_is_dead(&m->inodes, i);
+    const bool is_unmet = error == ESTALE && fail_condition(condition_numbered(m, c->commit.condition));
+    bool is_final;
+    unsigned flags = is_unmet || is_dead ? 0 : REFUSAL_INCOMPLETE;
+
+    if (b == NULL)
+        return;
+    is_final = (is_unmet && !is_dead) || c->abandoned || (i->n_writers == 0 && !b->closed);
+    if (b->reported != b->changes && (is_final || !is_away || c->behind))
+        flags |= REFUSAL_UNREPORTED;
+    if (c->behind && !is_dead)
+        flags |= REFUSAL_STOPS_WRITER | REFUSAL_STOPS_ANY;
+    refusal_add(m, i, error, flags, c->number);
+    if (is_final && !is_unmet)
+        log_loss(m, i, error);
+    if (is_final)
+        discard(m, i, error);
 }
 
 /* ---- proposing ---- */
@@ -180,7 +262,7 @@ static bool is_append(const struct inode *i)
 {
     const struct buffer *b = i->buffer;
 
-    return b->append_only && !i->fresh && b->attrs.has == 0 && i->expect_rev == 0 && b->ahead.lease == 0;
+    return b->append_only && !i->fresh && b->attrs.has == 0 && b->ahead.lease == 0;
 }
 
 /* What was written goes into the content that the file has by then, so it costs no more, and no commit of others is in its way.
@@ -190,7 +272,7 @@ static bool is_in_parts(const struct mount *m, const struct inode *i)
     const struct buffer *b = i->buffer;
     struct store_meta meta;
 
-    return !i->fresh && i->expect_rev == 0 && b->ahead.lease == 0 && !b->never_parts && buffer_builds_on(b) != 0 &&
+    return !i->fresh && b->ahead.lease == 0 && !b->never_parts && buffer_builds_on(b) != 0 &&
            (b->size <= FILE_MAX_BYTES || buffer_has_grown(b)) && buffer_parts_len(b) <= FILE_MAX_BYTES &&
            store_read_meta(m->read, &meta) == 0 && meta.cluster_version >= VERSION_0_3;
 }
@@ -221,7 +303,8 @@ static int set_parts(struct waiting *c, const struct buffer *b)
 /* 1: the content has to be sent ahead. */
 static int set_command(struct waiting *c, struct inode *i)
 {
-    const struct buffer *b = i->buffer;
+    const struct condition *condition = condition_of(c->m, i);
+    struct buffer *b = i->buffer;
     struct file_op *f = &c->cmd.file;
     bool in_parts = false;
     struct name_place p;
@@ -229,12 +312,13 @@ static int set_command(struct waiting *c, struct inode *i)
     int rc;
 
     name_place_init(&p);
-    rc = i->lock_lost ? -EIO : view_place(c->m, i, &p);
+    c->fence = buffer_fence_lease(b);
+    rc = view_place(c->m, i, &p);
     if (rc == 0)
         rc = arena_copy(&c->arena, bytes_slice(&p.key), &f->path);
-    if (rc == 0 && p.kind == NAME_NODE && is_append(i))
+    if (rc == 0 && p.kind == NAME_NODE && condition == NULL && is_append(i))
         c->cmd.kind = COMMAND_FILE_APPEND;
-    else if (rc == 0 && (p.kind != NAME_NODE || !(in_parts = is_in_parts(c->m, i))))
+    else if (rc == 0 && (p.kind != NAME_NODE || condition != NULL || !(in_parts = is_in_parts(c->m, i))))
         rc = fill_buffer(c->m, i);
     if (rc < 0)
         goto done;
@@ -247,7 +331,6 @@ static int set_command(struct waiting *c, struct inode *i)
         goto done;
     }
     f->ino = i->fresh ? 0 : i->ino;
-    f->fence = locks_fence(c->m, i);
     if (c->cmd.kind == COMMAND_FILE_APPEND) {
         value = buffer_tail(b);
         if (value.len > FILE_MAX_BYTES)
@@ -258,9 +341,10 @@ static int set_command(struct waiting *c, struct inode *i)
         value = buffer_content(b);
         f->attrs = b->attrs;
         f->attrs.mode = S_IFREG | (b->attrs.mode & 07777);
-        if (i->expect_rev != 0) {
+        if (condition != NULL) {
             f->flags |= FILE_EXPECT_REV;
-            f->expect_rev = i->expect_rev;
+            f->expect_rev = condition->revision;
+            c->commit.condition = condition->number;
         } else if (!i->fresh && !in_parts) {
             expect(c, b->ahead.lease != 0 ? b->ahead.base_rev : buffer_builds_on(b));
         }
@@ -268,6 +352,7 @@ static int set_command(struct waiting *c, struct inode *i)
             f->flags |= FILE_CREATE | FILE_EXCLUSIVE; /* of what somebody else has made meanwhile: adopted() */
             f->attrs.has |= ATTR_INO;
             f->attrs.ino = i->ino;
+            b->creating = true;
             rc = acl_into_command(c, b);
         }
     }
@@ -305,6 +390,7 @@ static void settle(struct waiting *c, const struct doubt *d)
     c->settles = d->number;
     c->cmd = d->cmd;
     c->changes = d->changes;
+    c->commit.condition = d->condition;
     wait_propose(c);
 }
 
@@ -315,11 +401,10 @@ static void launch(struct mount *m, struct inode *i, uint64_t behind)
     int rc;
 
     if (c == NULL) {
-        if (behind != 0)
-            behind_failed(m, i, ENOMEM);
+        inode_hold(i);
+        failed(m, i, ENOMEM, &(struct waiting){.behind = behind != 0, .number = behind});
         commit_ended(m, i, ENOMEM);
-        if (i->n_writers == 0)
-            commit_drop_buffer(i);
+        inode_release(&m->inodes, i);
         return;
     }
     if (behind != 0) {
@@ -364,13 +449,20 @@ static bool has_moved(const struct waiting *c)
     return moved;
 }
 
-/* Some request waits for the commit under way, and is told its error. */
-static bool is_awaited(const struct inode *i)
+/* The name that a new file was to get was taken. If it is free again, the file stays new. */
+static void adopt(struct mount *m, struct inode *i)
 {
-    LIST_FOREACH(it, &i->commit_waiters)
-        if (!LIST_ITEM(it, struct waiting, link)->behind)
-            return true;
-    return false;
+    struct name_place p;
+    struct view v;
+    int rc;
+
+    name_place_init(&p);
+    rc = view_place(m, i, &p);
+    if (rc == 0)
+        rc = view_at(m, m->read, &p, &v);
+    name_place_fini(&p);
+    if (rc == 0 && v.seen.type != 0 && !nodes_adopt(m, i, &v))
+        nodes_detach(m, i);
 }
 
 /* A new file was made elsewhere too. This mount has read so far now: it is that one, if all who have it open here may open that
@@ -381,15 +473,17 @@ static void adopted(struct waiting *c, int error)
     struct inode *i = c->node;
 
     i->committing = false;
-    if (error != 0 && c->behind && !is_awaited(i))
-        behind_failed(m, i, error);
-    if (i->buffer != NULL && ((!i->fresh && i->buffer->untouched) || (error != 0 && i->n_writers == 0))) {
+    c->abandoned = false; /* Only a barrier was cancelled. */
+    if (error != 0)
+        failed(m, i, error, c);
+    else if (i->fresh)
+        adopt(m, i);
+    if (i->buffer != NULL && !i->fresh && i->buffer->untouched)
         commit_drop_buffer(i);
-        if (i->fresh)
-            nodes_detach(m, i);
-    } else if (i->buffer != NULL && buffer_is_overtaken(i->buffer)) {
+    else if (i->buffer != NULL && buffer_is_overtaken(i->buffer))
         commit_follow(m, i);
-    }
+    if (error == 0 && c->behind)
+        commit_launch_behind(m, i, c->number); /* It keeps its place among the files that were closed. */
     commit_ended(m, i, error);
     commit_rest(m, i);
     wait_free(c);
@@ -432,11 +526,13 @@ static void settled(struct waiting *c, int error)
     const bool is_committed = error == 0 && (c->row_seen || c->result_ino != 0);
 
     c->settles = (struct client_number){0};
+    c->abandoned = false; /* The doubt remains, so nothing is sent twice. */
     if (b == NULL || (error != 0 && c->doubt.sequence != 0)) {
         ended(c, error);
         return;
     }
     b->doubt = (struct doubt){0};
+    b->creating = false;
     buffer_sent(b, is_committed);
     if (is_committed && (c->cmd.kind != COMMAND_FILE_APPEND || b->size == b->base_bytes))
         ended(c, 0);
@@ -454,7 +550,7 @@ static void overtaken(struct waiting *c, int error)
 
     c->cmd = *c->commit.refused;
     c->status = STATUS_STALE;
-    if (error == 0 && b != NULL && !inode_is_dead(&c->m->inodes, i) && !i->lock_lost) {
+    if (error == 0 && b != NULL && !inode_is_dead(&c->m->inodes, i)) {
         error = errno_of(commit_follow(c->m, i));
         refused = b->base_rev == built_on; /* for another reason: parts may be for the file's length */
         b->never_parts = b->never_parts || refused;
@@ -490,7 +586,7 @@ static bool is_in_doubt(const struct waiting *c, int error)
 static bool is_misplaced(struct waiting *c, struct buffer *b, int error)
 {
     return c->cmd.kind != COMMAND_PUT && !inode_is_dead(&c->m->inodes, c->node) &&
-           (error != ESTALE || c->node->expect_rev == 0) && misplaced_tries_again(c, error, &b->misplaced);
+           (error != ESTALE || c->commit.condition == 0) && misplaced_tries_again(c, error, &b->misplaced);
 }
 
 static void commit_done(struct waiting *c, int error)
@@ -498,14 +594,18 @@ static void commit_done(struct waiting *c, int error)
     struct buffer *b = c->node->buffer;
     const bool is_lost = b != NULL && ahead_end(c, b);
 
+    if (c->row_seen || c->took_revision)
+        error = 0; /* The wait has ended early, but the command has taken effect and must not be sent again. */
     if (b != NULL && is_in_doubt(c, error)) {
-        b->doubt = (struct doubt){.number = c->doubt, .changes = c->changes,
+        b->doubt = (struct doubt){.number = c->doubt, .changes = c->changes, .condition = c->commit.condition,
                                   .cmd = {.kind = c->cmd.kind, .file = {.flags = c->cmd.file.flags, .attrs = c->cmd.file.attrs}}};
         ended(c, error);
         return;
     }
-    if (b != NULL)
+    if (b != NULL) {
+        b->creating = false;
         buffer_sent(b, error == 0);
+    }
     if (error == EEXIST && c->cmd.kind == COMMAND_FILE_WRITE && (c->cmd.file.flags & FILE_EXCLUSIVE) != 0) {
         c->then = adopted;
         wait_newest(c);
@@ -513,8 +613,7 @@ static void commit_done(struct waiting *c, int error)
     }
     if (error == ENOENT && c->status == STATUS_LEASE_NOT_FOUND) /* its content has expired each time: the file is there */
         error = ETIMEDOUT;
-    if (b != NULL && !inode_is_dead(&c->m->inodes, c->node) && !c->node->lock_lost &&
-        (is_lost || (error == 0 && has_more(c, b)))) {
+    if (b != NULL && !inode_is_dead(&c->m->inodes, c->node) && (is_lost || (error == 0 && has_more(c, b)))) {
         relaunch(c);
         return;
     }
@@ -526,63 +625,53 @@ static void commit_done(struct waiting *c, int error)
         ended(c, error);
 }
 
-static void ended(struct waiting *c, int error)
+static void succeeded(struct waiting *c)
 {
     struct mount *m = c->m;
     struct inode *i = c->node;
     struct buffer *b = i->buffer;
-    bool moved = false;
+    struct condition *condition = condition_numbered(m, c->commit.condition);
+
+    i->own_rev = c->revision;
+    i->fresh = false;
+    if (condition != NULL)
+        condition_end(m, condition);
+    refusal_clear(m, i);
+    if (c->cmd.kind != COMMAND_PUT && c->result_ino != 0 && !inode_is_dead(&m->inodes, i))
+        inode_renumber(&m->inodes, i, c->result_ino);
+    if (b != NULL && b->changes == c->changes) {
+        commit_drop_buffer(i);
+    } else if (b != NULL) { /* more was written meanwhile */
+        b->misplaced = 0;
+        b->committed = c->changes;
+        forget_attrs(&b->attrs, &c->cmd.file.attrs);
+        commit_follow(m, i);
+    }
+}
+
+static void ended(struct waiting *c, int error)
+{
+    struct mount *m = c->m;
+    struct inode *i = c->node;
 
     i->committing = false;
+    if (error == ENOENT && c->commit.condition != 0)
+        error = ESTALE;
     if (error == 0) {
-        i->own_rev = c->revision;
-        i->fresh = false;
-        if (b != NULL)
-            b->misplaced = 0;
-        if (c->cmd.kind != COMMAND_PUT && c->result_ino != 0 && !inode_is_dead(&m->inodes, i))
-            inode_renumber(&m->inodes, i, c->result_ino);
-        if (b != NULL && b->changes == c->changes) {
-            commit_drop_buffer(i);
-        } else if (b != NULL) { /* more was written meanwhile */
-            b->committed = c->changes;
-            forget_attrs(&b->attrs, &c->cmd.file.attrs);
-            commit_follow(m, i);
-        }
+        succeeded(c);
     } else if ((error == ESTALE || error == ENOENT) && c->cmd.kind != COMMAND_PUT && has_moved(c)) {
         error = 0; /* renamed or removed before this arrived: what is left is committed under its new name, or its other one */
-        moved = true;
     } else if (c->status == STATUS_FENCED) {
-        locks_lose(m);
-    } else if (inode_is_dead(&m->inodes, i) && i->unlinked_here) {
+        discard_fenced(m, i);
+        if (i->buffer != NULL && buffer_fence_lease(i->buffer) == 0)
+            error = 0; /* What other processes have appended is committed next. */
+    } else if (inode_is_dead(&m->inodes, i) && i->unlinked_here && c->commit.condition == 0) {
         error = 0; /* written to a file that has no name any more: gone with its last handle */
+    } else {
+        failed(m, i, error, c);
     }
-    b = i->buffer;
-    if (error != 0 && b != NULL && buffer_is_overtaken(b))
+    if (i->buffer != NULL && buffer_is_overtaken(i->buffer))
         commit_follow(m, i);
-    if (!moved && (error == 0 || error == ESTALE || error == ENOENT) && c->cmd.kind == COMMAND_FILE_WRITE &&
-        (c->cmd.file.flags & FILE_EXPECT_REV) != 0 && c->commit.builds_on == 0 && i->expect_rev != 0) {
-        commit_expected(m, i);
-        if (error == ESTALE && b != NULL) { /* not to be tried again without the condition */
-            commit_drop_buffer(i);
-            b = NULL;
-        }
-    }
-    if (i->lock_lost && b != NULL) { /* meanwhile: what is left was written under a lock that is gone */
-        error = error != 0 || b->changes != c->changes ? EIO : 0;
-        commit_drop_buffer(i);
-        b = NULL;
-    }
-    if (error != 0 && c->behind && !is_awaited(i))
-        behind_failed(m, i, error);
-    /* While a later close() is still to be committed, it sends all that was written. If the cluster cannot be reached, that has
-     * more time than the fsync() that was told so. */
-    if (error != 0 && b != NULL && i->n_writers == 0 &&
-        (!b->closed || (is_awaited(i) && error != ETIMEDOUT && error != EROFS))) {
-        log_warn(&m->log, "changes to %.*s are lost: %s", (int)i->name.len, i->name.data, strerror(error));
-        commit_drop_buffer(i);
-        if (i->fresh)
-            nodes_detach(m, i);
-    }
     drop_if_over(m, i);
     commit_ended(m, i, error);
     commit_rest(m, heir_of(m, i));
@@ -593,6 +682,7 @@ void commit_ended(struct mount *m, struct inode *i, int error)
 {
     struct list round;
 
+    discard_fenced(m, i);
     list_take(&i->commit_waiters, &round);
     inode_hold(i);
     while (!list_empty(&round)) {
@@ -649,7 +739,7 @@ void commit_start(struct waiting *w, struct inode *i)
     if (commit_busy(w, i, commit_again)) /* if the name has gone meanwhile, another one may go on with what is left */
         return;
     if (inode_is_dead(&w->m->inodes, i)) {
-        w->then(w, i->unlinked_here ? 0 : ESTALE);
+        w->then(w, fail_condition(condition_of(w->m, i)) || !i->unlinked_here ? ESTALE : 0);
         return;
     }
     w->on_commit = true;
@@ -668,7 +758,7 @@ void commit_quietly(struct mount *m, struct inode *i)
 void commit_launch_behind(struct mount *m, struct inode *i, uint64_t number)
 {
     if (i->buffer != NULL && i->buffer->dirty && inode_is_dead(&m->inodes, i) && !i->unlinked_here)
-        behind_failed(m, i, ESTALE);
+        refusal_add(m, i, ESTALE, REFUSAL_UNREPORTED, number);
     drop_if_over(m, i);
     if (i->buffer != NULL && i->buffer->dirty && !i->committing && !inode_is_dead(&m->inodes, i))
         launch(m, i, number);
@@ -686,7 +776,8 @@ bool commit_any(const struct mount *m)
 {
     for (size_t s = 0; s < m->inodes.size; s++)
         for (const struct inode *i = m->inodes.by_id[s]; i != NULL; i = i->id_next)
-            if (i->committing || (i->buffer != NULL && i->buffer->dirty && !inode_is_dead(&m->inodes, i)))
+            if (i->committing ||
+                (i->buffer != NULL && i->buffer->dirty && !i->buffer->unwanted && !inode_is_dead(&m->inodes, i)))
                 return true;
     return false;
 }
@@ -696,7 +787,7 @@ void commit_soon(struct mount *m, struct inode *i)
 {
     struct store_meta meta;
 
-    if (i->buffer->append_only && list_empty(&i->appending) && store_read_meta(m->read, &meta) == 0 &&
+    if (i->buffer->appended != 0 && list_empty(&i->appending) && store_read_meta(m->read, &meta) == 0 &&
         meta.cluster_version >= VERSION_0_3)
         list_push_back(&m->appending, &i->appending);
 }
@@ -710,7 +801,7 @@ static void sweep_appended(struct mount *m, uint64_t now_ms)
         struct inode *i = LIST_ITEM(round.next, struct inode, appending);
 
         list_remove(&i->appending);
-        if (!i->buffer->append_only || inode_is_dead(&m->inodes, i))
+        if ((!i->buffer->append_only && i->buffer->appended == 0) || inode_is_dead(&m->inodes, i))
             continue; /* whole, when it is closed */
         list_push_back(&m->appending, &i->appending);
         if (!i->committing && now_ms >= i->buffer->dirty_since_ms + APPENDED_MAX_MS)
@@ -738,7 +829,7 @@ void commit_sweep(struct mount *m)
         for (struct inode *i = m->inodes.by_id[s]; i != NULL; i = i->id_next) {
             const struct buffer *b = i->buffer;
 
-            if (b != NULL && b->dirty && !i->committing && !inode_is_dead(&m->inodes, i) &&
+            if (b != NULL && b->dirty && !b->unwanted && !i->committing && !inode_is_dead(&m->inodes, i) &&
                 (m->stopping || now_ms > b->dirty_since_ms + DIRTY_MAX_MS))
                 launch(m, i, 0);
         }

@@ -9,6 +9,7 @@
 #include <errno.h>
 
 #include "fs/mount.h"
+#include "fs/refusal.h"
 
 /* The node of the file at that way below the root, held; NULL: something else is there. */
 static struct inode *node_at(struct mount *m, struct slice way, mode_t type, uint64_t ino)
@@ -124,6 +125,9 @@ static void inherit(struct mount *m, struct inode *i, struct inode *heir)
         list_remove(mark);
         list_push_back(&heir->locks, mark);
     }
+    refusal_inherit(m, i, heir);
+    heir->lock_token = heir->lock_token > i->lock_token ? heir->lock_token : i->lock_token;
+    heir->inherited = true;
     heir->lock_lost = heir->lock_lost || i->lock_lost;
     heir->own_rev = heir->own_rev > i->own_rev ? heir->own_rev : i->own_rev;
     i->heir = heir;
@@ -138,7 +142,7 @@ static bool wants_heir(const struct inode *i)
 
 static bool is_in_use(const struct inode *i)
 {
-    return i->n_handles > 0 || i->buffer != NULL || i->expect_rev != 0;
+    return i->n_handles > 0 || i->buffer != NULL || i->refusal != NULL;
 }
 
 /* A key beside a directory of its path is changed by itself. */

@@ -274,7 +274,7 @@ static bool can_pack(const struct inode *i)
     return i->parent != NULL && i->type != S_IFDIR && i->kind == NULL && i->nlookup > 0 && i->nlookup <= UINT32_MAX &&
            i->holds == 0 && i->n_children == 0 && i->n_handles == 0 && i->n_opened == 0 && i->n_announced == 0 &&
            i->buffer == NULL && i->shown == NULL && i->heir == NULL && !i->heirless && !i->fresh && !i->unlinked_here &&
-           !i->implicit && !i->committing && !i->lock_lost && i->shown_ino == 0 && i->expect_rev == 0 && i->lock_token == 0 &&
+           !i->implicit && !i->committing && !i->lock_lost && i->shown_ino == 0 && i->lock_token == 0 &&
            i->kept_key.data == NULL && list_empty(&i->handles) && list_empty(&i->appending) && list_empty(&i->commit_waiters) &&
            list_empty(&i->locks) && list_empty(&i->untold);
 }

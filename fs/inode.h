@@ -29,6 +29,7 @@
 
 struct buffer;
 struct announced;
+struct refusal;
 struct virtual_kind;
 
 #define NAMED_CALLERS 1024
@@ -56,9 +57,11 @@ struct inode {
     mode_t type;          /* S_IFMT */
     bool implicit;        /* a directory that is there only for what is below it: known by its place, not its ino */
     bool fresh;           /* a file made here that is not committed yet */
+    bool created;         /* The row of its first commit has been read, so other nodes' changes of its name concern it. */
     bool unseen;          /* by users: only the helper has looked it up, so nobody can watch it */
     bool unlinked_here;   /* dead by a local change: writes to it go nowhere, as POSIX has it */
     struct inode *heir;   /* of a dead file that has another name: that name's node, held (heir.c) */
+    bool inherited;       /* It is the heir of another node, so the kernel may hold the file without knowing this node. */
     bool heirless;        /* there is none */
     bool committing;      /* a proposal with its content is under way */
     bool cached;          /* the kernel may have its attributes (cached.c) */
@@ -85,7 +88,7 @@ struct inode {
     struct list appending;      /* lines appended to it are committed soon, though it stays open (commit.c) */
     struct list commit_waiters; /* struct waiting: want the commit under way to end */
     int64_t own_rev;      /* of the last commit made here */
-    int64_t expect_rev;   /* the next commit is to find it; then the node is held. 0: nothing is expected */
+    struct refusal *refusal; /* of a commit that has failed; then the node is held */
     uint64_t lock_token;  /* of the last lock granted to this mount; 0: none */
     struct list locks;    /* struct lock_mark */
     bool lock_lost;       /* the session in which it was locked is over: no writes before all handles are closed */
@@ -96,6 +99,7 @@ struct inode {
     struct slice kept_key, kept_content; /* owned; content: taken out of the store before compaction has it */
     struct slice last_key; /* owned: the key that it had when it lost its name, on a mount that is bound to a user (rights.c) */
     int64_t kept_rev;     /* of the key, with that content; higher than any, once that was written to a dead file */
+    int64_t kept_at;      /* The key still had that content at this revision, which was not compacted when the file died. */
     struct list untold;   /* the kernel is to be told that they changed, and could not be yet; then the node is held */
     uint64_t untold_ms;   /* since when */
     uint64_t asked_ms;    /* of a directory: when the kernel was last asked to forget it (unused.h) */

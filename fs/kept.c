@@ -5,12 +5,13 @@
 #include <stdlib.h>
 
 #include "fs/mount.h"
+#include "fs/unused.h"
 
-void kept_add(struct mount *m, struct inode *i, struct slice key, int64_t revision)
+void kept_add(struct mount *m, struct inode *i, struct slice key, int64_t revision, int64_t at)
 {
     uint8_t *copy;
 
-    if (i->type != S_IFREG || i->nlookup == 0 || i->kept_key.data != NULL)
+    if (i->type != S_IFREG || (i->nlookup == 0 && !i->inherited) || i->kept_key.data != NULL)
         return;
     copy = malloc(key.len + 1);
     if (copy == NULL)
@@ -18,7 +19,29 @@ void kept_add(struct mount *m, struct inode *i, struct slice key, int64_t revisi
     memcpy(copy, key.data, key.len);
     i->kept_key = slice_make(copy, key.len);
     i->kept_rev = revision;
+    i->kept_at = at;
     list_push_back(&m->inodes.kept, &i->kept);
+}
+
+static bool is_open(const struct inode *i)
+{
+    return i->n_handles != 0 || i->n_opened != 0;
+}
+
+/* The kernel also keeps nodes that nobody holds, and does not say which ones a bind mount holds. So the oldest copies of files
+ * that are not open make room. */
+static bool make_room(struct mount *m, const struct inode *i, size_t bytes)
+{
+    struct inode_table *t = &m->inodes;
+
+    for (struct list *it = t->kept.next; it != &t->kept && t->kept_bytes - i->kept_content.len + bytes > KEPT_MAX_BYTES;) {
+        struct inode *other = LIST_ITEM(it, struct inode, kept);
+
+        it = it->next;
+        if (other != i && other->kept_content.len != 0 && !is_open(other))
+            inode_forget_content(t, other);
+    }
+    return t->kept_bytes - i->kept_content.len + bytes <= KEPT_MAX_BYTES;
 }
 
 void kept_written(struct mount *m, struct inode *i)
@@ -32,10 +55,10 @@ void kept_written(struct mount *m, struct inode *i)
         return;
     view_stat_dead(i, false, &st);
     i->last = st;
-    kept_add(m, i, slice_from_str(""), newer); /* the cluster may never have known it */
+    kept_add(m, i, slice_from_str(""), newer, 0); /* the cluster may never have known it */
     if (i->kept_key.data == NULL)
         return;
-    if (m->inodes.kept_bytes - i->kept_content.len + b->size <= KEPT_MAX_BYTES)
+    if (make_room(m, i, b->size))
         copy = malloc(b->size + 1);
     if (copy == NULL) {
         inode_forget_content(&m->inodes, i);
@@ -59,30 +82,47 @@ int kept_content(struct store_read *r, const struct inode *i, struct arena *aren
     if (i->kept_content.data != NULL)
         *ret_content = i->kept_content;
     else
-        rc = store_value_at(r, i->kept_key, i->kept_rev, arena, ret_content, &status);
+        rc = store_value_at(r, i->kept_key, i->kept_at, arena, ret_content, &status);
     return rc == 0 && status != STATUS_OK ? -ESTALE : rc;
 }
 
-void kept_save(struct mount *m, struct store_read *old)
+static void save(struct mount *m, struct store_read *old, struct inode *i)
 {
-    LIST_FOREACH_SAFE(it, &m->inodes.kept) {
-        struct inode *i = LIST_ITEM(it, struct inode, kept);
-        struct slice content;
-        struct arena arena;
-        uint8_t *copy = NULL;
+    struct slice content;
+    struct arena arena;
+    uint8_t *copy = NULL;
 
-        if (i->kept_content.data != NULL)
+    arena_init(&arena);
+    if (kept_content(old, i, &arena, &content) == 0 && make_room(m, i, content.len))
+        copy = malloc(content.len + 1);
+    if (copy != NULL) {
+        memcpy(copy, content.data, content.len);
+        i->kept_content = slice_make(copy, content.len);
+        m->inodes.kept_bytes += content.len;
+        unused_ask_dead(m, i);
+    } else {
+        inode_forget_content(&m->inodes, i);
+    }
+    arena_fini(&arena);
+}
+
+void kept_save(struct mount *m, struct store_read *old, int64_t oldest)
+{
+    struct list round;
+
+    list_take(&m->inodes.kept, &round);
+    while (!list_empty(&round)) {
+        struct inode *i = LIST_ITEM(round.next, struct inode, kept);
+
+        list_remove(&i->kept);
+        list_push_back(&m->inodes.kept, &i->kept);
+        if (i->kept_content.data != NULL || i->kept_at >= oldest)
             continue;
-        arena_init(&arena);
-        if (kept_content(old, i, &arena, &content) == 0 && m->inodes.kept_bytes + content.len <= KEPT_MAX_BYTES)
-            copy = malloc(content.len + 1);
-        if (copy != NULL) {
-            memcpy(copy, content.data, content.len);
-            i->kept_content = slice_make(copy, content.len);
-            m->inodes.kept_bytes += content.len;
-        } else {
+        inode_hold(i);
+        if (heir_of(m, i) != i) /* The file has another name, by which it is opened. */
             inode_forget_content(&m->inodes, i);
-        }
-        arena_fini(&arena);
+        else
+            save(m, old, i);
+        inode_release(&m->inodes, i);
     }
 }

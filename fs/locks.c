@@ -5,6 +5,7 @@
 #include <sys/random.h>
 
 #include "fs/caller.h"
+#include "fs/fence.h"
 #include "fs/mount.h"
 
 #define RETRY_MS 500
@@ -19,6 +20,7 @@ void locks_init(struct lock_session *s, const struct lock_calls *calls)
     list_init(&s->granted);
     list_init(&s->interrupted);
     list_init(&s->marks);
+    list_init(&s->holds);
 }
 
 void locks_fini(struct mount *m)
@@ -26,6 +28,7 @@ void locks_fini(struct mount *m)
     for (size_t n = 0; m->inodes.by_id != NULL && n < m->inodes.size; n++)
         for (struct inode *i = m->inodes.by_id[n]; i != NULL; i = i->id_next)
             locks_unmark(m, i, 0, 0, UINT64_MAX);
+    fence_fini(m);
 }
 
 /* ---- marks ---- */
@@ -114,11 +117,6 @@ void locks_closed(struct mount *m, struct inode *i, const void *via)
         m->locks.calls->release(m, NULL, i, k->owner, k->kind);
 }
 
-int64_t locks_fence(const struct mount *m, const struct inode *i)
-{
-    return list_empty(&i->locks) ? 0 : m->locks.lease;
-}
-
 void locks_read(struct mount *m)
 {
     m->locks.reads_by_ms = 0;
@@ -128,7 +126,7 @@ void locks_note(struct mount *m, uint64_t owner, int thread)
 {
     struct lock_session *s = &m->locks;
 
-    s->notes[s->grants++ % LOCKS_NOTES] = (struct lock_note){owner, caller_process(thread)};
+    s->notes[s->grants++ % LOCKS_NOTES] = (struct lock_note){owner, fence_process(m, thread)};
     if (!m->init.may_map) /* else reads bypass the page cache */
         s->reads_by_ms = client_now_ms() + READS_MS;
 }
@@ -240,17 +238,11 @@ static void end_followers(struct lock_session *s, uint64_t now_ms)
     }
 }
 
-/* What was written under a lock that is gone must not reach the cluster. */
 static void lose_node(struct mount *m, struct inode *i)
 {
-    if (list_empty(&i->locks))
-        return;
+    if (i->n_handles != 0 && fence_of_file(m, i) != 0)
+        i->lock_lost = true;
     locks_unmark(m, i, 0, 0, UINT64_MAX);
-    if (i->n_handles == 0)
-        return;
-    i->lock_lost = true;
-    if (i->buffer != NULL && !i->committing)
-        commit_drop_buffer(i);
 }
 
 void locks_lose(struct mount *m)
@@ -261,15 +253,16 @@ void locks_lose(struct mount *m)
         return;
     log_warn(&m->log, "the lock session has expired: %zu locks are lost", s->n_marks);
     s->lost += s->n_marks;
+    for (size_t n = 0; n < m->inodes.size; n++)
+        for (struct inode *i = m->inodes.by_id[n]; i != NULL; i = i->id_next)
+            lose_node(m, i);
     s->state = LOCKS_NONE;
     s->session = 0;
     s->lease = 0;
     if (s->keepalive_ticket != 0)
         client_cancel(m->client, s->keepalive_ticket);
     s->keepalive_ticket = 0;
-    for (size_t n = 0; n < m->inodes.size; n++)
-        for (struct inode *i = m->inodes.by_id[n]; i != NULL; i = i->id_next)
-            lose_node(m, i);
+    commit_discard_fenced(m);
     wait_go_on_all(&s->waiters, 0); /* they held nothing: they ask again, in a new session */
     locks_follow(m);
 }
@@ -318,6 +311,16 @@ static bool is_idle(const struct lock_session *s)
     return s->n_marks == 0 && s->n_waiters == 0 && list_empty(&s->starters) && list_empty(&s->followers);
 }
 
+/* Content that was written under a lock needs the lease until it is committed, also after the unlock. */
+static bool is_lease_needed(const struct mount *m)
+{
+    for (size_t n = 0; n < m->inodes.size; n++)
+        for (const struct inode *i = m->inodes.by_id[n]; i != NULL; i = i->id_next)
+            if (i->buffer != NULL && buffer_fence_lease(i->buffer) != 0 && !inode_is_dead(&m->inodes, i))
+                return true;
+    return false;
+}
+
 void locks_work(struct mount *m)
 {
     struct lock_session *s = &m->locks;
@@ -334,7 +337,9 @@ void locks_work(struct mount *m)
     end_followers(s, now_ms);
     if (s->state != LOCKS_UP || now_ms < s->next_keepalive_ms || s->keepalive_ticket != 0)
         return;
-    if (is_idle(s) && now_ms > s->used_ms + LOCKS_IDLE_MS) {
+    if (!is_idle(s))
+        s->used_ms = now_ms;
+    if (now_ms > s->used_ms + LOCKS_IDLE_MS && !is_lease_needed(m)) {
         locks_end(m);
         return;
     }

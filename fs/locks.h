@@ -9,10 +9,12 @@
  * Locks live in the replicated state, keyed by inode number, session and owner. The session is a random number, made with the
  * first lock, and bound to a lease that this mount keeps alive: when the lease ends, so do all its locks, and those who
  * wait get them. Then what this mount had locked is *lost*: writing to it fails with EIO until its last handle is closed. The
- * commits of a node with locks carry the lease, and the cluster refuses those that come after its end: a mount that
- * slept learns of it that way, not by its clock. */
+ * changes that are made under locks carry the lease (fence.h), and the cluster refuses those that come after its end: a mount
+ * that slept learns of it that way, not by its clock. */
 #ifndef FS_LOCKS_H
 #define FS_LOCKS_H
+
+#include <sys/types.h>
 
 #include "base/list.h"
 #include "store/store.h"
@@ -52,6 +54,12 @@ struct lock_calls {
     void (*release)(struct mount *m, struct fuse_req *req, struct inode *i, uint64_t owner, int kind);
 };
 
+#define LOCKS_THREADS 64
+struct lock_thread { /* The process of a thread is remembered, because every change asks for it (fence.h). */
+    pid_t thread, process;
+    uint64_t until_ms;
+};
+
 enum lock_session_state { LOCKS_NONE, LOCKS_STARTING, LOCKS_UP };
 
 struct lock_session {
@@ -68,6 +76,8 @@ struct lock_session {
     uint64_t reads_by_ms;    /* before Linux 6.6: who got the last one has read by then, and the helper waits */
     struct list interrupted; /* struct waiting: whose caller got a signal */
     struct list marks;       /* struct lock_mark: the oldest first */
+    struct list holds;       /* the locks that were granted, also in former sessions (fence.c) */
+    struct lock_thread threads[LOCKS_THREADS];
     size_t n_waiters, n_marks;
     uint64_t grants, lost;   /* counted */
     struct lock_note notes[LOCKS_NOTES]; /* of grant number n: notes[n % LOCKS_NOTES] */
@@ -108,7 +118,5 @@ bool locks_granted_since(const struct mount *m, uint64_t grants, uint64_t owner,
 /* A handle of the node was closed by all who had it; NULL: the last one. What was locked by it and is still there is released:
  * flock's, and fcntl's of open file descriptions, whose owner the kernel does not name at its end. */
 void locks_closed(struct mount *m, struct inode *i, const void *via);
-/* The lease that a commit of the node's content depends on; 0: none. */
-int64_t locks_fence(const struct mount *m, const struct inode *i);
 
 #endif

@@ -12,8 +12,10 @@
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
+#include "fs/condition.h"
 #include "fs/read_only.h"
 #include "fs/ready.h"
+#include "fs/refusal.h"
 #include "fs/walk.h"
 
 #define RENEW_MS 1000       /* an idle mount lets go of its snapshot, whose pages could not be used again; no later than a
@@ -311,6 +313,8 @@ void mount_close(struct mount *m)
         for (struct inode *i = m->inodes.by_id[s]; i != NULL; i = i->id_next)
             commit_drop_buffer(i);
     locks_fini(m);
+    refusal_fini(m);
+    condition_fini(m);
     inode_table_fini(&m->inodes);
     virtual_fini(m);
     walk_fini(m);

@@ -36,8 +36,9 @@
 #define SENDING_MAX_BYTES (8u * 1024 * 1024) /* of content under way to the cluster at once; one larger file alone */
 #define CONTENT_BYTES_PER_MS 256     /* the least that disks and network take: by so much a file has more time */
 #define STALE_TRIES 32               /* of one change of a name that others keep changing */
-#define STALE_OPENS 64               /* remembered at once; past it the kernel's second try may meet the same */
-#define STALE_AGAIN_MS 1000          /* within which it comes */
+#define STALE_OPENS 1024             /* remembered at once; past it the kernel's second try may meet the same */
+#define STALE_LOOKUPS 64             /* After this many lookups, a thread is no longer in its second try. */
+#define STALE_AGAIN_MS 1000          /* For this long, the barrier of a lookup in the second try also serves the open(). */
 #define WALKS 512                    /* threads whose lookups are remembered at once */
 #define WALK_STEPS 32                /* lookups of each, the last ones */
 #define WALK_PAUSE_MS 10000          /* after which the next request of a thread is taken for another call */
@@ -51,10 +52,11 @@
 #define CACHED_AGAIN_MS 2            /* between attempts to tell it of a change */
 #define CACHED_UNTOLD_MS 1000        /* by then it has made the node, or will not */
 #define KEPT_MAX_BYTES (64u * 1024 * 1024) /* of dead files that are held; ESTALE past it */
-#define LATE_ERRORS 64               /* remembered at once, of commits that nobody waited for */
+#define REFUSALS_MAX 8192            /* Failed commits are remembered for this many files. */
 #define SELVES_NAME "%:self"         /* in the root, for the helper alone; no key has that name */
 #define CONTENT_MAX_BYTES (512u * 1024 * 1024) /* of all copies that read-only handles hold; ENFILE past it */
 
+struct condition;
 struct mount;
 struct waiting;
 struct walk;
@@ -72,16 +74,12 @@ struct view {
 };
 
 struct stale_open {
-    pid_t tid;     /* 0: of another name space */
-    uint64_t node; /* id; 0: none */
-    uint64_t name; /* its hash */
+    pid_t tid;      /* 0: of another name space */
+    unsigned lookups;
+    uint64_t node;  /* id of the dead file that was to be opened; 0: none */
+    uint64_t name;  /* its hash */
     uint64_t found; /* id of what a lookup led to since */
-    uint64_t at_ms;
-};
-
-struct late_error {
-    uint64_t node; /* id; 0: none */
-    int error;
+    uint64_t refused_ms, at_ms; /* at_ms: of the refusal or the last lookup */
 };
 
 struct mount {
@@ -113,7 +111,9 @@ struct mount {
     size_t n_handles;       /* of files, without the helper's */
     struct report report;
     struct changer_memory changers[CHANGERS]; /* by thread */
-    unsigned expecting;     /* nodes with an expect_rev */
+    struct condition *conditions;
+    size_t n_conditions;
+    uint64_t last_condition; /* its number */
     uint64_t next_sweep_ms, next_renew_ms, next_wake_ms;
 
     uint64_t n_waits;       /* that there have been */
@@ -139,12 +139,11 @@ struct mount {
     size_t n_closed;          /* in it */
     size_t n_drains;          /* requests that wait for what was closed before them */
 
-    struct late_error late[LATE_ERRORS]; /* a ring */
-    size_t next_late;
+    struct refusal *refusals;
+    size_t n_refusals;
 
-    struct stale_open stale[STALE_OPENS]; /* open() calls that the kernel is doing again; a ring */
-    size_t next_stale;
-    uint64_t stale_until_ms;  /* there may be one; 0: none */
+    struct stale_open stale[STALE_OPENS]; /* calls that the kernel is doing again, the oldest first */
+    size_t n_stale;
 
     struct walk *walks[WALKS]; /* by thread (walk.h) */
     struct {
@@ -183,6 +182,9 @@ int errno_of(int rc); /* positive, for the kernel; from a negative errno */
 void nodes_release(struct mount *m, struct inode *i);
 /* The node that a view says has the name, held once; made if it is not known yet. NULL without memory. */
 struct inode *nodes_get(struct mount *m, struct inode *dir, struct slice name, const struct seen *seen);
+/* A new file has met another one under its name, which v shows. It becomes that file if its handles may open it; returns false
+ * if they may not. */
+bool nodes_adopt(struct mount *m, struct inode *i, const struct view *v);
 /* The node has lost its name: it becomes dead, with attributes and content kept for its handles. */
 void nodes_detach(struct mount *m, struct inode *i);
 
@@ -245,25 +247,33 @@ void cached_end_below(struct mount *m, struct inode *i); /* of it and all that i
 void cached_again(struct mount *m);
 int cached_timeout_ms(const struct mount *m);
 
-/* ---- stale.c: open() calls that the kernel repeats ---- */
+/* ---- stale.c: calls that the kernel repeats ---- */
 
-void stale_opened(struct mount *m, fuse_req_t req, const struct inode *i); /* and answered with ESTALE */
-/* A lookup after that is answered after a barrier, */
+/* The request is about to be answered with ESTALE. opened is the dead file that it was to open, or NULL. */
+void stale_refused(struct mount *m, fuse_req_t req, const struct inode *opened);
+/* Returns whether the kernel may be repeating a call of the request's thread. */
+bool stale_repeats(struct mount *m, fuse_req_t req);
+/* Returns whether a lookup has to wait for a barrier for that reason. */
 bool stale_looks_again(struct mount *m, fuse_req_t req, struct slice name);
+/* Such a lookup has passed its barrier. found is NULL if the name does not exist. */
 void stale_looked_up(struct mount *m, fuse_req_t req, struct slice name, const struct inode *found);
-/* and an open() of what it found needs none. */
-bool stale_opened_again(struct mount *m, fuse_req_t req, const struct inode *node);
+/* Returns whether the node is what such a lookup of the request's thread has found; of any thread, if req is NULL. */
+bool stale_has_found(struct mount *m, fuse_req_t req, const struct inode *node);
+/* Returns whether an open() gets the node even if it has lost its name. *ret_confirmed says that it needs no barrier. */
+bool stale_opened_again(struct mount *m, fuse_req_t req, const struct inode *node, bool *ret_confirmed);
+/* The request is the last one of its system call. */
+void stale_end(struct mount *m, fuse_req_t req);
 
 /* ---- kept.c: dead files that are held ---- */
 
-/* The file has died; its content is that of the key at the revision. */
-void kept_add(struct mount *m, struct inode *i, struct slice key, int64_t revision);
+/* The file has died. Its content is of the given revision, and the key still has it at revision at. */
+void kept_add(struct mount *m, struct inode *i, struct slice key, int64_t revision, int64_t at);
 /* What was written to a dead file becomes its content when nobody writes to it any more, before its buffer goes. */
 void kept_written(struct mount *m, struct inode *i);
 /* -ESTALE: it is not to be had any more. */
 int kept_content(struct store_read *r, const struct inode *i, struct arena *arena, struct slice *ret_content);
-/* The next snapshot will not have what this one has. */
-void kept_save(struct mount *m, struct store_read *old);
+/* Copies from the old snapshot what the mount's snapshot lacks: all content before revision oldest. */
+void kept_save(struct mount *m, struct store_read *old, int64_t oldest);
 
 /* ---- tail.c: from one revision to the next ---- */
 
@@ -295,7 +305,10 @@ struct waiting {
     bool for_write;      /* no leader means EROFS, soon */
     bool optional;       /* a barrier that is not waited for without a leader */
     bool row_seen;       /* its row was read from the log: it has succeeded, whatever becomes of the answer */
+    bool abandoned;      /* The mount stops and has cancelled the proposal, which may still take effect. */
     uint16_t status;
+    int order_error;     /* A commit that the request has waited for has failed with this (refusal.h). */
+    int64_t fence;       /* The content of its command was written under this lease (fence.h). */
     struct client_number doubt;   /* of a proposal whose answer did not come: it may still take effect */
     struct client_number settles; /* it asks what became of that one; cmd says what it was */
     int64_t revision;    /* of the answer */
@@ -322,12 +335,15 @@ struct waiting {
         wait_then go;    /* makes the command */
     } make;
     struct {
+        bool again;      /* The kernel repeats the call, so it must not fail with ESTALE. */
         bool held;       /* a dead node, by somebody who has it and did not come to it by a name */
         bool appended;   /* it has waited for what was just being appended */
+        wait_then go;    /* It goes on there after its truncation is committed. */
     } open;
     struct {
         unsigned flags;
         bool committed;  /* the content, before the name changes */
+        bool overtaken;  /* The cluster has refused it with the content, because another node has changed the file. */
     } rename;
     struct {
         struct stat attr;
@@ -336,6 +352,7 @@ struct waiting {
     struct {
         size_t tail_bytes; /* that it adds, if it is an append */
         int64_t builds_on; /* revision: what others have written since is not to be undone; 0: any */
+        uint64_t condition; /* the number of the one that the command carries, or 0 */
         struct command *refused; /* in arena: a barrier forgets the command */
     } commit;
     struct {
@@ -344,7 +361,8 @@ struct waiting {
     } xattr;
     struct {
         size_t size;
-    } read; /* of a stream or directory */
+        off_t offset;
+    } read;
     struct { /* ops_lock.c */
         bool granted, queued, signalled;
         bool converts; /* the owner may have another lock already */
@@ -368,7 +386,7 @@ void wait_propose_later(struct waiting *w); /* again, after LEADER_RETRY_MS and 
 void wait_newest(struct waiting *w);
 /* Puts it at the end of a list; whoever owns that lets it go on. */
 void wait_park(struct waiting *w, enum wait_state state, struct list *in);
-/* Ends a wait whose ticket was cancelled. */
+/* Ends a wait whose ticket was cancelled. A proposal that has not been refused is abandoned. */
 void wait_end(struct waiting *w, int error);
 void wait_settle(struct mount *m); /* runs what is due; called by the loop */
 int wait_timeout_ms(const struct mount *m);
@@ -407,8 +425,8 @@ int commit_append_buffer(struct mount *m, struct inode *i, struct buffer **ret_b
 void commit_drop_buffer(struct inode *i);
 /* Others have changed the file: the buffer is what it has now, with what was written here. */
 int commit_follow(struct mount *m, struct inode *i);
-/* The expectation of the node has been met, or given up. */
-void commit_expected(struct mount *m, struct inode *i);
+/* The lock session has ended: discards what was written under its locks. */
+void commit_discard_fenced(struct mount *m);
 /* A writer, a commit, or what stood for one has ended. If it was the last: what is left is committed, or dropped if that
  * can no longer be. So a buffer is there only while somebody writes to the node or a proposal holds it, and an inode that the
  * kernel forgets has none. The caller holds i. */
@@ -426,8 +444,6 @@ void commit_soon(struct mount *m, struct inode *i);
 void commit_sweep(struct mount *m); /* what has been dirty for long */
 int commit_timeout_ms(const struct mount *m);
 bool commit_any(const struct mount *m);
-/* EROFS when there has been no leader for longer than an election takes; else 0. */
-int commit_possible(const struct mount *m);
 /* The kernel knows of the option ro. It does not if an ordinary user has mounted and wants events, which the helper could not
  * raise then: commit_possible() alone refuses to write. */
 bool mount_is_shown_read_only(const struct mount *m);
@@ -437,6 +453,19 @@ void commit_late(struct waiting *w);
 /* One that nobody waits for, as the wait with that number. */
 void commit_launch_behind(struct mount *m, struct inode *i, uint64_t number);
 
+/* ---- admit.c: whether a change can be committed, decided when it is made ---- */
+
+/* EROFS when there has been no leader for longer than an election takes; else 0. */
+int commit_possible(const struct mount *m);
+/* Returns the error of an alarm under which the cluster takes no content, or 0. */
+int admit_content(const struct mount *m);
+/* Returns the error with which a change of the file's content has to fail, or 0. h is NULL for a call with a path. */
+int admit_change(struct mount *m, fuse_req_t req, struct inode *i, struct handle *h);
+/* The request has changed the file's buffer. It has appended that many bytes; 0 stands for any other change. */
+void admit_changed(struct mount *m, fuse_req_t req, struct inode *i, struct handle *h, size_t appended_bytes);
+/* Returns whether a truncation has to be committed before its call returns, because the file is open for appending. */
+bool admit_is_log(const struct inode *i);
+
 /* ---- behind.c: commit=fsync ---- */
 
 /* The file is committed by itself soon. False: somebody has to wait for it, as the option is not set or too much waits. */
@@ -445,15 +474,14 @@ bool behind_close(struct mount *m, struct inode *i);
 void behind_first(struct waiting *w, const struct inode *but, const struct inode *but2);
 /* After that: true: it is not committed yet, and w goes on in again() when it is. */
 bool behind_wait(struct waiting *w, wait_then again);
+/* The same, but if one of those commits has failed, the request fails and w is freed. but is a file that it removes, or NULL. */
+bool behind_holds_up(struct waiting *w, const struct inode *but, wait_then again);
 void behind_work(struct mount *m); /* what is due; called by the loop */
 int behind_timeout_ms(const struct mount *m);
 /* Answers when all that was closed is committed. */
 void behind_sync(struct mount *m, fuse_req_t req);
 /* Unmounted: what was closed is committed, for as long as a request would wait. */
 void behind_end(struct mount *m);
-/* A commit that nobody waited for failed: the next fsync() or close() of the file is told. */
-void behind_failed(struct mount *m, const struct inode *i, int error);
-int behind_error(struct mount *m, const struct inode *i);
 
 /* ---- ops_*.c ---- */
 
@@ -466,6 +494,9 @@ struct handle { /* of a file */
     bool writes;
     bool paged;         /* through the kernel's page cache: ops_choose_caching() */
     bool starts;        /* a program that the kernel has not read yet */
+    bool wrote;         /* It has changed the node's buffer. */
+    bool wrote_fenced;  /* It has done so under a lock. */
+    int error;          /* What it wrote was discarded with this error (refusal.h). */
     int flags;          /* of open() */
     uint64_t rights;    /* rights.changes when they were found to be enough */
     uint8_t *content;   /* of a read-only handle: the revision found at open */

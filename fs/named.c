@@ -30,6 +30,8 @@ double named_for(struct mount *m, struct inode *i)
     if (for_ms == 0 || m->opt.user != NULL || cached_for(m, i) == 0 || i->shown != NULL ||
         announce_find(&m->announce, i->parent, i->name) != NULL)
         return 0;
+    if (i->type != S_IFDIR && stale_has_found(m, NULL, i))
+        return 0; /* That thread is not refused for this node, so each of its calls has to look the name up. */
     i->moved = false;
     i->named_until_ms = client_now_ms() + for_ms + SLACK_MS;
     return (double)for_ms / 1000;
@@ -99,6 +101,7 @@ static bool refuses_directory(struct mount *m, fuse_req_t req, struct inode *i)
             return false;
     t->refusals[t->next_refusal] = (struct named_refusal){tid, i->id, i->named_until_ms};
     t->next_refusal = (t->next_refusal + 1) % NAMED_REFUSALS;
+    stale_refused(m, req, NULL);
     fuse_reply_err(req, ESTALE);
     return true;
 }
@@ -115,6 +118,8 @@ bool named_refuses(struct mount *m, fuse_req_t req, struct inode *i, enum named_
         return false; /* ops_open() says ESTALE by itself, and the kernel comes again but once */
     if (i->type == S_IFDIR)
         return refuses_directory(m, req, i);
+    if (ask != NAMED_LINK && stale_has_found(m, req, i))
+        return false; /* The kernel is repeating the call already, and the name led to this node during the call. */
     now_ms = client_now_ms();
     /* The new name is looked up after the old one, and the kernel asks for attributes whatever the answer is. But when it comes
      * again, it has looked up the old name for this. */
@@ -130,6 +135,7 @@ bool named_refuses(struct mount *m, fuse_req_t req, struct inode *i, enum named_
     *c = (struct named_caller){.tid = tid, .node = i->id, .at_ms = now_ms, .holds = true,
                                .linking = ask == NAMED_LINK ? i->id : c->tid == tid ? c->linking : 0,
                                .linking_ms = ask == NAMED_LINK ? now_ms : c->linking_ms};
+    stale_refused(m, req, NULL);
     fuse_reply_err(req, ESTALE);
     return true;
 }

@@ -51,6 +51,35 @@ struct inode *nodes_get(struct mount *m, struct inode *dir, struct slice name, c
     return i;
 }
 
+bool nodes_adopt(struct mount *m, struct inode *i, const struct view *v)
+{
+    if (v->seen.type != S_IFREG || (v->seen.ino != i->ino && !ops_may_adopt(m, i, v)))
+        return false;
+    i->fresh = false;
+    if (i->buffer != NULL && v->seen.ino != i->ino) {
+        i->buffer->attrs.has = 0; /* The file keeps the owner and the mode that it has in the cluster. */
+        i->buffer->overtaken = true;
+    }
+    inode_renumber(&m->inodes, i, v->seen.ino);
+    if (i->buffer != NULL && i->buffer->untouched && !i->committing)
+        commit_drop_buffer(i); /* there was nothing of ours in it */
+    return true;
+}
+
+/* Finds the node in the snapshot that users have seen until now. It may have been renamed since. */
+static int find_before(struct mount *m, struct store_read *r, const struct inode *i, struct name_place *p, struct view *v)
+{
+    int rc = view_place(m, i, p);
+
+    if (rc == 0 && m->tail != NULL && tail_origin(m->tail, p) == 0 && view_at(m, r, p, v) == 0 && v->seen.ino == i->ino)
+        return 0;
+    if (rc == 0 && m->tail != NULL)
+        rc = view_place(m, i, p);
+    if (rc == 0 && m->tail != NULL)
+        rc = tail_place_before(m->tail, p);
+    return rc == 0 ? view_at(m, r, p, v) : rc;
+}
+
 void nodes_detach(struct mount *m, struct inode *i)
 {
     struct store_read *r = m->tail != NULL ? m->tail->old : m->read;
@@ -58,25 +87,21 @@ void nodes_detach(struct mount *m, struct inode *i)
     struct slice content;
     struct arena arena;
     struct view v;
-    int rc;
 
     if (i->parent == NULL)
         return;
     cached_end_below(m, i);
     arena_init(&arena);
     name_place_init(&p);
-    rc = view_place(m, i, &p);
     if (i->fresh && i->buffer != NULL)
         view_stat(m, i, &i->last);
-    if (rc == 0 && m->tail != NULL)
-        rc = tail_place_before(m->tail, &p);
-    if (rc == 0 && view_at(m, r, &p, &v) == 0 && v.seen.type == i->type) {
+    if (find_before(m, r, i, &p, &v) == 0 && v.seen.type == i->type) {
         if (i->last.st_mode == 0 || v.seen.implicit || v.seen.ino == i->ino) { /* else it was another's place then */
             view_add_written(i, &v);
             view_fill(m, &v, &i->last);
         }
         if (v.seen.ino == i->ino && p.kind == NAME_NODE)
-            kept_add(m, i, bytes_slice(&p.key), v.rev);
+            kept_add(m, i, bytes_slice(&p.key), v.rev, store_read_revision(r));
         /* A file that is open lives on for its handles; those that only read have their copy. */
         if (i->type == S_IFREG && i->n_writers > 0 && i->buffer == NULL &&
             view_content(m, r, &p, &arena, &content) == 0)
@@ -89,6 +114,4 @@ void nodes_detach(struct mount *m, struct inode *i)
     arena_fini(&arena);
     i->fresh = false;
     inode_detach(&m->inodes, i);
-    if (i->expect_rev != 0)
-        commit_expected(m, i);
 }

@@ -5,6 +5,7 @@
 
 #include "fs/acl.h"
 #include "fs/caller.h"
+#include "fs/fence.h"
 #include "fs/mount.h"
 #include "fs/named.h"
 #include "fs/walk.h"
@@ -116,6 +117,7 @@ struct handle *ops_new_handle(struct mount *m, struct inode *i, int flags, bool 
     list_push_back(&i->handles, &h->link);
     h->flags = flags;
     h->writes = (flags & O_ACCMODE) != O_RDONLY;
+    h->wrote = h->writes && !echo && ((flags & O_TRUNC) != 0 || i->fresh);
     if (h->writes)
         i->n_writers++;
     return h;
@@ -138,6 +140,7 @@ void ops_free_handle(struct mount *m, struct handle *h)
         i->shown_ino = 0;
     if (h->writes)
         i->n_writers--;
+    fence_closed(m, h);
     kept_written(m, i);
     commit_rest(m, i);
     if (i->n_handles == 0 || !list_empty(&i->locks))
@@ -224,7 +227,8 @@ static void reply_name(struct mount *m, fuse_req_t req, struct inode *dir, struc
     }
     announce_glimpse(&m->announce, dir, name, &v->seen);
     named_looked_up(m, req, i);
-    stale_looked_up(m, req, name, i);
+    if (confirmed)
+        stale_looked_up(m, req, name, i);
     walk_looked_up(m, req, i, confirmed);
     rc = ops_name_entry(m, i, v, &e);
     if (rc < 0)
@@ -260,6 +264,7 @@ static void reply_absent(struct waiting *w)
 {
     struct mount *m = w->m;
 
+    stale_looked_up(m, w->req, w->name, NULL);
     walk_looked_up(m, w->req, NULL, true);
     if (walk_is_outdated(m, w->req, w->dir))
         inspect_call(w, reply_outdated);
@@ -422,7 +427,7 @@ void ops_readlink(fuse_req_t req, fuse_ino_t id)
         walk_read_link(m, req, i);
         fuse_reply_readlink(req, text);
     } else if (rc == -ENOENT || rc == -ESTALE) {
-        walk_repeats(m, req);
+        walk_repeats(m, req, NULL);
         fuse_reply_err(req, ESTALE);
     } else {
         fuse_reply_err(req, errno_of(rc));

@@ -3,8 +3,11 @@
 
 #include "base/node_time.h"
 #include "fs/acl.h"
+#include "fs/condition.h"
+#include "fs/fence.h"
 #include "fs/misplaced.h"
 #include "fs/mount.h"
+#include "fs/refusal.h"
 #include "fs/times.h"
 #include "fs/walk.h"
 
@@ -123,10 +126,10 @@ static void change_dead(struct inode *i, const struct attrs *a)
 }
 
 /* Truncation through a handle, or of what is being written anyway: part of the next commit. */
-static int truncate_buffer(struct mount *m, fuse_req_t req, struct inode *i, uint64_t size)
+static int truncate_buffer(struct mount *m, fuse_req_t req, struct inode *i, struct handle *h, uint64_t size)
 {
     struct buffer *b;
-    int rc = i->lock_lost ? -EIO : commit_buffer(m, i, false, &b);
+    int rc = commit_buffer(m, i, false, &b);
 
     if (rc == 0)
         rc = buffer_truncate(b, size, m->opt.max_file_bytes);
@@ -134,6 +137,7 @@ static int truncate_buffer(struct mount *m, fuse_req_t req, struct inode *i, uin
         buffer_touch(b, mount_now_ns(), client_now_ms());
         b->written = true;
         changer_note(&b->by, req);
+        admit_changed(m, req, i, h, 0);
         cached_pages_end(m, i, NULL);
     }
     return rc;
@@ -183,11 +187,12 @@ static void attrs_go(struct waiting *w, int error)
         w->cmd.file.ino = i->implicit ? 0 : i->ino;
         w->cmd.file.attrs = a;
         w->then = attrs_answered;
+        w->fence = (a.has & ATTR_SIZE) != 0 ? fence_of_file(m, i) : 0;
         rc = arena_copy(&w->arena, bytes_slice(&p.key), &w->cmd.file.path);
         if (rc == 0)
             wait_propose(w);
     } else if (rc == 0 && (a.has & ATTR_SIZE) != 0) { /* a key without attributes of its own */
-        rc = truncate_buffer(m, w->req, i, a.size);
+        rc = truncate_buffer(m, w->req, i, NULL, a.size);
         w->then = reply_attr;
         if (rc == 0)
             commit_start(w, i);
@@ -216,11 +221,36 @@ static void propose_attrs(struct mount *m, fuse_req_t req, struct inode *i, cons
     attrs_go(w, 0);
 }
 
+static void truncated(struct waiting *w, int error)
+{
+    struct inode *i = heir_of(w->m, w->node);
+    struct handle *h = (struct handle *)(uintptr_t)w->fi.fh;
+
+    reply_attr(w, h != NULL ? refusal_for_commit(w->m, i, h, error, false) : refusal_for_truncation(w->m, i, error));
+}
+
+static void commit_truncation(struct mount *m, fuse_req_t req, struct inode *i, const struct fuse_file_info *fi)
+{
+    struct waiting *w = wait_new(m, req, truncated);
+
+    if (w == NULL) {
+        fuse_reply_err(req, ENOMEM);
+        return;
+    }
+    w->node = i;
+    inode_hold(i);
+    if (fi != NULL)
+        w->fi = *fi;
+    commit_start(w, i);
+}
+
 void ops_setattr(fuse_req_t req, fuse_ino_t id, struct stat *attr, int to_set, struct fuse_file_info *fi)
 {
     struct mount *m = fuse_req_userdata(req);
     struct inode *i = ops_meant(m, req, id);
+    struct handle *h = fi != NULL && i != NULL && i->type == S_IFREG ? (struct handle *)(uintptr_t)fi->fh : NULL;
     struct attrs a = {0};
+    bool commits = false;
     int rc = 0;
 
     if (i == NULL) {
@@ -240,10 +270,14 @@ void ops_setattr(fuse_req_t req, fuse_ino_t id, struct stat *attr, int to_set, s
         rc = -EFBIG;
     to_set = without_access(m, i, to_set);
     set_attrs(attr, to_set, &a);
-    if (rc == 0 && a.has != 0)
-        rc = -commit_possible(m);
-    if (rc == 0 && (a.has & ATTR_SIZE) != 0 && (fi != NULL || i->buffer != NULL)) {
-        rc = truncate_buffer(m, req, i, a.size);
+    if (rc == 0 && (a.has & ATTR_SIZE) != 0)
+        rc = -admit_change(m, req, i, h);
+    else if (rc == 0 && a.has != 0)
+        rc = fence_is_lost(m, fence_of_caller(m, req)) ? -EIO : -commit_possible(m);
+    if (rc == 0 && (a.has & ATTR_SIZE) != 0 && (fi != NULL || i->buffer != NULL || condition_of(m, i) != NULL)) {
+        /* No close() follows truncate(2). */
+        commits = (fi == NULL || admit_is_log(i)) && !inode_is_dead(&m->inodes, i);
+        rc = truncate_buffer(m, req, i, h, a.size);
         a.has &= ~(uint32_t)ATTR_SIZE;
         to_set &= ~FUSE_SET_ATTR_SIZE;
     }
@@ -255,10 +289,15 @@ void ops_setattr(fuse_req_t req, fuse_ino_t id, struct stat *attr, int to_set, s
         change_dead(i, &a);
     } else if (a.has != 0 && i->buffer != NULL) {
         join_buffer(i->buffer, &a);
+        if (fence_of_caller(m, req) != 0)
+            admit_changed(m, req, i, h, 0);
         i->changed_ns = mount_now_ns();
     } else if (a.has != 0) {
         propose_attrs(m, req, i, attr, to_set);
         return;
     }
-    now_reply(m, req, i);
+    if (commits)
+        commit_truncation(m, req, i, fi);
+    else
+        now_reply(m, req, i);
 }

@@ -4,7 +4,10 @@
 #include <unistd.h>
 
 #include "fs/acl.h"
+#include "fs/condition.h"
+#include "fs/fence.h"
 #include "fs/mount.h"
+#include "fs/refusal.h"
 #include "fs/walk.h"
 
 #define LONG_BYTES (1024u * 1024) /* longer content is read by parts, as it is asked for */
@@ -164,20 +167,31 @@ static bool empties_later(struct waiting *w, const struct inode *i, wait_then ag
 static int truncate_at_open(const struct waiting *w, struct inode *i, bool written)
 {
     struct buffer *b;
-    int rc = commit_buffer(w->m, i, true, &b);
+    int rc = -admit_change(w->m, w->req, i, NULL);
 
+    if (rc == 0)
+        rc = commit_buffer(w->m, i, true, &b);
     if (rc == 0) {
         buffer_clear(b);
         touch_buffer(b, written);
         changer_note_name(&b->by, w->req);
+        admit_changed(w->m, w->req, i, NULL, 0);
     }
     return rc;
 }
 
-/* O_RDONLY | O_TRUNC empties the file on Linux: committed before the reader gets his handle, who then finds nothing. */
-static bool truncates_alone(const struct waiting *w)
+/* O_RDONLY | O_TRUNC empties the file on Linux: committed before the reader gets his handle, who then finds nothing. The
+ * truncation of a log is committed at once too. */
+static bool truncates_alone(const struct waiting *w, const struct inode *i)
 {
-    return (w->fi.flags & O_ACCMODE) == O_RDONLY && (w->fi.flags & O_TRUNC) != 0;
+    return (w->fi.flags & O_TRUNC) != 0 &&
+           ((w->fi.flags & O_ACCMODE) == O_RDONLY || (w->fi.flags & O_APPEND) != 0 || admit_is_log(i));
+}
+
+static void truncated_alone(struct waiting *w, int error)
+{
+    w->then = w->open.go;
+    w->then(w, refusal_for_truncation(w->m, heir_of(w->m, w->node), error));
 }
 
 static void truncate_alone(struct waiting *w, struct inode *i, wait_then then)
@@ -185,7 +199,8 @@ static void truncate_alone(struct waiting *w, struct inode *i, wait_then then)
     int rc = truncate_at_open(w, i, true);
 
     w->fi.flags &= ~O_TRUNC;
-    w->then = then;
+    w->open.go = then;
+    w->then = truncated_alone;
     if (rc < 0)
         wait_fail(w, errno_of(rc));
     else
@@ -282,7 +297,7 @@ static bool shows_both_later(struct waiting *w, struct inode *i)
     const struct buffer *b = i->buffer;
 
     return (w->fi.flags & O_ACCMODE) != O_WRONLY && !w->m->opt.local_reads && !w->open.appended && b != NULL && b->overtaken &&
-           b->appended_sent != 0 && commit_busy(w, i, open_appended);
+           (b->appended_sent != 0 || i->fresh) && commit_busy(w, i, open_appended);
 }
 
 static void open_go(struct waiting *w, int error)
@@ -291,15 +306,23 @@ static void open_go(struct waiting *w, int error)
     struct handle *h;
     int rc;
 
+    if (w->open.again) {
+        struct inode *i = heir_of(m, w->node);
+
+        inode_hold(i);
+        inode_release(&m->inodes, w->node);
+        w->node = i;
+        w->open.held = inode_is_dead(&m->inodes, i);
+    }
     if (error == 0 && inode_is_dead(&m->inodes, w->node) && !w->open.held) {
-        stale_opened(m, w->req, w->node);
+        walk_repeats(m, w->req, w->node);
         error = ESTALE;
     }
     if (error == 0 && walk_holds_up(w, w->node, open_go))
         return;
     if (error == 0 && w->for_write)
         error = commit_possible(m);
-    if (error == 0 && truncates_alone(w))
+    if (error == 0 && (w->fi.flags & O_ACCMODE) == O_RDONLY && (w->fi.flags & O_TRUNC) != 0)
         error = errno_of(rights_ask_node(m, w->node, AUTH_WRITE));
     if (error != 0) {
         wait_fail(w, error == ETIMEDOUT && w->for_write && m->leaderless_since_ms != 0 ? EROFS : error);
@@ -307,7 +330,7 @@ static void open_go(struct waiting *w, int error)
     }
     if (!w->open.held && empties_later(w, heir_of(m, w->node), open_go))
         return;
-    if (truncates_alone(w) && !w->open.held) {
+    if (!w->open.held && truncates_alone(w, heir_of(m, w->node))) {
         truncate_alone(w, heir_of(m, w->node), open_go);
         return;
     }
@@ -356,7 +379,7 @@ void ops_open(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
     struct mount *m = fuse_req_userdata(req);
     struct inode *i = ops_inode(m, id);
     struct waiting *w;
-    bool again;
+    bool confirmed;
 
     if (i == NULL || (ops_is_echo(m, req) && i->shown == NULL && inode_is_dead(&m->inodes, i))) {
         fuse_reply_err(req, ESTALE);
@@ -375,19 +398,14 @@ void ops_open(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
     inode_hold(i);
     w->fi = *fi;
     w->for_write = (fi->flags & O_ACCMODE) != O_RDONLY || (fi->flags & O_TRUNC) != 0;
-    again = stale_opened_again(m, req, i);
+    w->open.again = stale_opened_again(m, req, i, &confirmed);
     walk_end(w, true);
-    if (again) {
+    if (w->open.again)
         w->walk = NULL;
-        i = heir_of(m, i);
-        inode_hold(i);
-        inode_release(&m->inodes, w->node);
-        w->node = i;
-        w->open.held = inode_is_dead(&m->inodes, i);
+    if (confirmed)
         open_go(w, 0);
-    } else {
+    else
         wait_barrier(w);
-    }
 }
 
 /* ---- creating ---- */
@@ -416,7 +434,7 @@ static void open_existing(struct waiting *w, const struct view *v)
     file = heir_of(m, i);
     if (empties_later(w, file, create_go))
         return;
-    if (truncates_alone(w)) {
+    if (truncates_alone(w, file)) {
         truncate_alone(w, file, create_go);
         return;
     }
@@ -461,10 +479,11 @@ static void create_fresh(struct waiting *w)
     i->buffer->attrs = (struct attrs){.has = ATTR_MODE | ATTR_UID | ATTR_GID, .mode = w->make.mode & 07777, .uid = w->make.uid,
                                       .gid = w->make.gid};
     touch_buffer(i->buffer, false);
-    i->buffer->untouched = (w->fi.flags & O_TRUNC) == 0;
+    i->buffer->untouched = (w->fi.flags & O_TRUNC) == 0 || (w->fi.flags & O_APPEND) != 0;
     if (!i->buffer->untouched) /* it replaces all that another node may have written meanwhile */
         spans_add(&i->buffer->written_at, 0, SPANS_TO_END);
     changer_note_name(&i->buffer->by, w->req);
+    admit_changed(m, w->req, i, NULL, 0);
     ops_told(m, w->dir, w->name, i);
     ops_names_changed(m, w->dir);
     if (acl_inherit(m, w->dir, i->buffer) < 0 || view_stat(m, i, &st) < 0) {
@@ -519,6 +538,29 @@ static int ask_rights(const struct waiting *w, bool exists)
     return rc;
 }
 
+/* Returns the error with which the creation of a file has to fail, or 0. A condition on its name cannot be met by a new file. */
+static int admit_creation(struct waiting *w)
+{
+    struct mount *m = w->m;
+    struct condition *condition = NULL;
+    struct name_place p;
+    int error = fence_is_lost(m, fence_of_caller(m, w->req)) ? EIO : admit_content(m);
+
+    if (error == 0)
+        error = refusal_for_order(w, NULL);
+    if (error != 0 || m->conditions == NULL)
+        return error;
+    name_place_init(&p);
+    if (view_place_of(m, w->dir, w->name, &p) == 0)
+        condition = condition_of_key(m, bytes_slice(&p.key));
+    name_place_fini(&p);
+    if (condition == NULL)
+        return 0;
+    condition->failed = true;
+    condition_reported(m, condition, true);
+    return ESTALE;
+}
+
 /* With a number for the node, or coming back here when there is one. */
 static void create_go(struct waiting *w, int error)
 {
@@ -551,6 +593,8 @@ static void create_go(struct waiting *w, int error)
     }
     if (rc == 0 && (root_wait(w) || (w->make.ino == 0 && wait_ino(w, &w->make.ino) < 0)))
         return;
+    if (rc == 0)
+        rc = -admit_creation(w);
     if (rc == 0 && ((w->fi.flags & O_EXCL) != 0 || w->make.closed))
         rc = create_exclusive(w);
     else if (rc == 0)
@@ -699,19 +743,12 @@ static void note_read(struct handle *h, size_t size, uint64_t off, const struct 
     h->asked = h->node->asked;
 }
 
-void ops_read(fuse_req_t req, fuse_ino_t id, size_t size, off_t off, struct fuse_file_info *fi)
+static void read_handle(struct mount *m, fuse_req_t req, size_t size, off_t off, const struct fuse_file_info *fi)
 {
-    struct mount *m = fuse_req_userdata(req);
     struct handle *h = handle_of(fi);
     struct inode *i = h->node;
     int rc = 0;
 
-    starting_read(m, h);
-    rc = rights_ask_handle(m, h);
-    if (rc < 0) {
-        fuse_reply_err(req, errno_of(rc));
-        return;
-    }
     if (h->writes || i->buffer != NULL || reads_for_others(m, h, size, off, fi)) {
         read_live(m, req, i, size, off);
         return;
@@ -735,6 +772,65 @@ void ops_read(fuse_req_t req, fuse_ino_t id, size_t size, off_t off, struct fuse
         reply_source(m, req, h->source, size, off);
     else
         reply_part(req, slice_make(h->content, h->content_len), size, off);
+}
+
+/* Returns how many of the bytes that are asked for have their final offset. A reader such as tail -f that got lines before their
+ * commit would miss the lines of other nodes that are committed before them, and would then read its own again. */
+static size_t placed_size(const struct mount *m, const struct inode *i, size_t size, off_t off)
+{
+    const struct buffer *b = i->buffer;
+    size_t placed;
+
+    if (b == NULL || inode_is_dead(&m->inodes, i))
+        return size;
+    placed = buffer_placed_bytes(b);
+    if (placed == b->size || (uint64_t)off + size <= placed || (uint64_t)off >= b->size || condition_of(m, i) != NULL)
+        return size;
+    return (uint64_t)off < placed ? placed - (size_t)off : 0;
+}
+
+/* All that was appended before the read began has been committed, unless there is an error. */
+static void read_placed(struct waiting *w, int error)
+{
+    struct mount *m = w->m;
+    const size_t placed = placed_size(m, handle_of(&w->fi)->node, w->read.size, w->read.offset);
+    const size_t size = is_read(&w->fi) ? placed : w->read.size; /* After a short page the kernel would cut the file. */
+
+    if (size == 0 && (error == ETIMEDOUT || error == EROFS) && !m->opt.stale_without_quorum && !m->opt.local_reads) {
+        wait_fail(w, ETIMEDOUT);
+        return;
+    }
+    read_handle(m, w->req, size, w->read.offset, &w->fi);
+    wait_free(w);
+}
+
+void ops_read(fuse_req_t req, fuse_ino_t id, size_t size, off_t off, struct fuse_file_info *fi)
+{
+    struct mount *m = fuse_req_userdata(req);
+    struct handle *h = handle_of(fi);
+    struct waiting *w;
+    int rc;
+
+    starting_read(m, h);
+    rc = rights_ask_handle(m, h);
+    if (rc == 0 && placed_size(m, h->node, size, off) == size) {
+        read_handle(m, req, size, off, fi);
+        return;
+    }
+    w = rc == 0 ? wait_new(m, req, read_placed) : NULL;
+    if (w == NULL) {
+        fuse_reply_err(req, rc < 0 ? errno_of(rc) : ENOMEM);
+        return;
+    }
+    w->node = h->node;
+    inode_hold(w->node);
+    w->fi = *fi;
+    w->read.size = size;
+    w->read.offset = off;
+    if (commit_possible(m) != 0)
+        read_placed(w, EROFS);
+    else
+        commit_start(w, w->node);
 }
 
 /* ---- writing ---- */
@@ -763,6 +859,18 @@ static void take_privileges(const struct mount *m, struct inode *i)
     b->attrs.mode = st.st_mode & 07777 & ~(unsigned)(S_ISUID | ((st.st_mode & S_IXGRP) != 0 ? S_ISGID : 0));
 }
 
+/* A file whose new content cannot be written keeps its old content: the truncation at open is not committed by itself. */
+static void refuse_write(fuse_req_t req, struct inode *i, int error)
+{
+    struct buffer *b = i->buffer;
+
+    if (b != NULL && !b->dirty && !i->committing)
+        commit_drop_buffer(i); /* nothing was written: it would hide what others commit */
+    else if (b != NULL && !b->written && !i->fresh && !i->committing && b->written_at.all && b->doubt.number.sequence == 0)
+        b->unwanted = true;
+    fuse_reply_err(req, error);
+}
+
 void ops_write(fuse_req_t req, fuse_ino_t id, const char *data, size_t size, off_t off, struct fuse_file_info *fi)
 {
     struct mount *m = fuse_req_userdata(req);
@@ -782,13 +890,13 @@ void ops_write(fuse_req_t req, fuse_ino_t id, const char *data, size_t size, off
         fuse_reply_err(req, EBADF);
         return;
     }
-    if (commit_possible(m) != 0 || i->lock_lost) {
-        fuse_reply_err(req, i->lock_lost ? EIO : EROFS);
-        return;
-    }
-    rc = rights_ask_handle(m, h);
+    rc = -admit_change(m, req, i, h);
+    if (rc == 0)
+        rc = rights_ask_handle(m, h);
+    if (rc == 0 && !inode_is_dead(&m->inodes, i) && (i->buffer == NULL || !i->buffer->written || i->refusal != NULL))
+        rc = -admit_content(m);
     if (rc < 0) {
-        fuse_reply_err(req, errno_of(rc));
+        refuse_write(req, i, errno_of(rc));
         return;
     }
     rc = appends ? commit_append_buffer(m, i, &b) : commit_buffer(m, i, false, &b);
@@ -797,9 +905,7 @@ void ops_write(fuse_req_t req, fuse_ino_t id, const char *data, size_t size, off
     else if (rc == 0)
         rc = buffer_write(b, (uint64_t)off, slice_make(data, size), max_bytes(m, (uint64_t)off + size));
     if (rc < 0) {
-        if (i->buffer != NULL && !i->buffer->dirty && !i->committing)
-            commit_drop_buffer(i); /* nothing was written: it would hide what others commit */
-        fuse_reply_err(req, errno_of(rc));
+        refuse_write(req, i, errno_of(rc));
         return;
     }
     cached_pages_end(m, i, h->opened);
@@ -808,6 +914,7 @@ void ops_write(fuse_req_t req, fuse_ino_t id, const char *data, size_t size, off
     first = !b->written && !fi->writepage;
     touch_buffer(b, true);
     changer_note(&b->by, req);
+    admit_changed(m, req, i, h, appends ? size : 0);
     if (appends)
         commit_soon(m, i);
     if (first)
@@ -816,25 +923,32 @@ void ops_write(fuse_req_t req, fuse_ino_t id, const char *data, size_t size, off
         fuse_reply_write(req, size);
 }
 
-static void reply_outcome(struct waiting *w, int error)
+static void flushed(struct waiting *w, int error)
 {
-    const int before = behind_error(w->m, w->node);
+    struct handle *h = handle_of(&w->fi);
 
-    fuse_reply_err(w->req, error != 0 ? error : before);
-    wait_free(w);
+    wait_fail(w, refusal_for_commit(w->m, h->node, h, error, false));
 }
 
-static void commit_and_reply(struct mount *m, fuse_req_t req, struct inode *i)
+static void synced(struct waiting *w, int error)
 {
-    struct waiting *w = wait_new(m, req, reply_outcome);
+    struct handle *h = handle_of(&w->fi);
+
+    wait_fail(w, refusal_for_commit(w->m, h->node, h, error, true));
+}
+
+static void commit_and_reply(struct mount *m, fuse_req_t req, const struct fuse_file_info *fi, wait_then then)
+{
+    struct waiting *w = wait_new(m, req, then);
 
     if (w == NULL) {
         fuse_reply_err(req, ENOMEM);
         return;
     }
-    w->node = i;
-    inode_hold(i);
-    commit_start(w, i);
+    w->node = handle_of(fi)->node;
+    inode_hold(w->node);
+    w->fi = *fi;
+    commit_start(w, w->node);
 }
 
 /* A file that was only truncated at open is not committed here: shells duplicate and close a descriptor first. */
@@ -843,19 +957,25 @@ void ops_flush(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
     struct mount *m = fuse_req_userdata(req);
     struct handle *h = handle_of(fi);
     struct inode *i = h->node;
+    /* fcntl: any close of the file ends the process's locks */
+    const struct lock_op locks = {.ino = i->ino, .owner = fi->lock_owner, .kind = LOCK_POSIX, .end = UINT64_MAX};
+    const bool unlocks = !h->echo && locks_marked(i, fi->lock_owner, LOCK_POSIX);
+    const bool is_lost = !h->echo && (fence_unlocked(m, &locks) || (h->writes && i->lock_lost));
 
-    if (h->echo)
-        fuse_reply_err(req, 0);
-    else if (locks_marked(i, fi->lock_owner, LOCK_POSIX)) /* fcntl: any close of the file ends the process's locks */
+    if (unlocks && h->error == 0) {
         ops_lock_release(m, req, i, fi->lock_owner, LOCK_POSIX);
-    else if (h->writes && i->lock_lost)
-        fuse_reply_err(req, EIO);
-    else if (!h->writes)
+        return;
+    }
+    if (unlocks)
+        ops_lock_release(m, NULL, i, fi->lock_owner, LOCK_POSIX);
+    if (is_lost)
+        fuse_reply_err(req, refusal_for_commit(m, i, h, EIO, false));
+    else if (h->echo || !h->writes)
         fuse_reply_err(req, 0);
     else if (i->buffer == NULL || !i->buffer->dirty || !i->buffer->written || behind_close(m, i))
-        fuse_reply_err(req, behind_error(m, i));
+        fuse_reply_err(req, refusal_for_commit(m, i, h, 0, false));
     else
-        commit_and_reply(m, req, i);
+        commit_and_reply(m, req, fi, flushed);
 }
 
 void ops_fsync(fuse_req_t req, fuse_ino_t id, int datasync, struct fuse_file_info *fi)
@@ -863,12 +983,12 @@ void ops_fsync(fuse_req_t req, fuse_ino_t id, int datasync, struct fuse_file_inf
     struct mount *m = fuse_req_userdata(req);
     struct handle *h = handle_of(fi);
 
-    if (!h->echo && h->writes && h->node->lock_lost)
-        fuse_reply_err(req, EIO);
-    else if (h->echo || h->node->buffer == NULL)
-        fuse_reply_err(req, h->echo ? 0 : behind_error(m, h->node));
+    if (h->echo)
+        fuse_reply_err(req, 0);
+    else if (h->writes && h->node->lock_lost)
+        fuse_reply_err(req, refusal_for_commit(m, h->node, h, EIO, true));
     else
-        commit_and_reply(m, req, h->node); /* what anybody wrote: also through a descriptor that only reads */
+        commit_and_reply(m, req, fi, synced); /* what anybody wrote: also through a descriptor that only reads */
 }
 
 void ops_release(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)

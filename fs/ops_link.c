@@ -5,6 +5,7 @@
 
 #include "fs/misplaced.h"
 #include "fs/mount.h"
+#include "fs/refusal.h"
 #include "fs/walk.h"
 
 static void link_go(struct waiting *w, int error);
@@ -78,13 +79,15 @@ static void link_go(struct waiting *w, int error)
     int rc = -error;
 
     behind_first(w, i, NULL);
-    if (rc == 0 && (behind_wait(w, link_go) || walk_holds_up(w, i, link_go)))
+    if (rc == 0 && (behind_holds_up(w, i, link_go) || walk_holds_up(w, i, link_go)))
         return;
     if (rc == 0 && !inode_is_dead(&w->m->inodes, i) && i->buffer != NULL && i->buffer->dirty) {
         w->then = link_go;
         commit_start(w, w->node);
         return;
     }
+    if (rc == 0)
+        rc = -refusal_for_move(w->m, w->node);
     if (rc == 0)
         rc = set_link(w);
     if (rc < 0) {

@@ -11,7 +11,9 @@
 #include <stdlib.h>
 #include <sys/file.h>
 
+#include "fs/fence.h"
 #include "fs/mount.h"
+#include "fs/refusal.h"
 
 static void setlk_go(struct waiting *w, int error);
 
@@ -48,7 +50,19 @@ static void lock_granted(struct waiting *w, int error)
     struct inode *i = inode_heir(w->node);
 
     (void)error; /* of the time that it waited: it has the lock */
+    if (fence_is_lost(m, w->cmd.lock.lease)) { /* The session has ended since the grant. */
+        w->lock.granted = false;
+        unpark(w);
+        list_remove(&w->link);
+        w->state = WAIT_IDLE;
+        w->deadline_ms = client_now_ms() + m->opt.timeout_ms;
+        setlk_go(w, 0);
+        return;
+    }
     i->lock_token = w->lock.token;
+    fence_granted(m, &w->cmd.lock, w->lock.thread, (const void *)(uintptr_t)w->fi.fh);
+    if (i->buffer != NULL && i->buffer->dirty)
+        buffer_fence(i->buffer, w->cmd.lock.lease, w->lock.thread, 0);
     if (!locks_marked(i, w->cmd.lock.owner, w->cmd.lock.kind)) /* a release was under way, and the lock came after it */
         locks_mark(m, i, w->cmd.lock.owner, w->cmd.lock.kind, (const void *)(uintptr_t)w->fi.fh);
     locks_note(m, w->cmd.lock.owner, w->lock.thread);
@@ -139,7 +153,8 @@ static void lock_answered(struct waiting *w, int error)
     struct mount *m = w->m;
 
     if (w->status == STATUS_LEASE_NOT_FOUND) {
-        locks_lose(m);
+        if (w->cmd.lock.lease == m->locks.lease)
+            locks_lose(m);
         setlk_go(w, client_now_ms() >= w->deadline_ms ? ETIMEDOUT : 0);
     } else if (error == EAGAIN) {
         refused(w);
@@ -244,6 +259,8 @@ static void unlock_done(struct waiting *w, int error)
     }
     if (error == 0 && (op->all || op->kind == LOCK_FLOCK || (op->start == 0 && op->end == UINT64_MAX)))
         locks_unmark(m, inode_heir(w->node), op->owner, op->kind, w->lock.last);
+    if (error == 0 && !op->all && fence_unlocked(m, op) && w->lock.commit_error == 0)
+        w->lock.commit_error = EIO;
     if (w->req != NULL)
         fuse_reply_err(w->req, w->lock.commit_error != 0 ? w->lock.commit_error : error == EROFS ? ENOLCK : error);
     if (error == 0 && op->all)
@@ -257,15 +274,18 @@ static void unlock_go(struct waiting *w, int error)
 {
     struct mount *m = w->m;
 
-    if (error != 0 && !w->cmd.lock.all) {
-        wait_fail(w, error);
+    w->cmd.lock.ino = inode_heir(w->node)->ino;
+    if (error != 0 && !w->cmd.lock.all && !fence_has_lost(m, &w->cmd.lock)) {
+        wait_fail(w, refusal_for_commit(m, inode_heir(w->node), NULL, error, false));
         return;
     }
     if (w->lock.commit_error == 0)
-        w->lock.commit_error = error;
+        w->lock.commit_error = w->req != NULL ? refusal_for_commit(m, inode_heir(w->node), NULL, error, true) : error;
     behind_first(w, NULL, NULL); /* the lock may be for another file, which was closed */
     if (error == 0 && behind_wait(w, unlock_go))
         return;
+    if (w->lock.commit_error == 0)
+        w->lock.commit_error = refusal_for_order(w, NULL);
     if (w->cmd.lock.all && w->req != NULL) {
         w->then = w->again = release_again;
         if (!locks_owner_is_new(w))
@@ -274,7 +294,6 @@ static void unlock_go(struct waiting *w, int error)
     }
     w->cmd.lock.session = m->locks.session;
     w->cmd.lock.lease = m->locks.lease;
-    w->cmd.lock.ino = inode_heir(w->node)->ino;
     if (m->locks.state != LOCKS_UP || !locks_marked(inode_heir(w->node), w->cmd.lock.owner, w->cmd.lock.kind)) {
         w->status = STATUS_OK;
         unlock_done(w, 0);
@@ -349,7 +368,8 @@ static void set_lock(struct waiting *w, bool unlock, bool wait)
         locks_read(w->m);
         w->then = unlock_go;
         w->again = unlock_go;
-        if (locks_marked(inode_heir(w->node), w->cmd.lock.owner, w->cmd.lock.kind))
+        w->cmd.lock.ino = inode_heir(w->node)->ino;
+        if (locks_marked(inode_heir(w->node), w->cmd.lock.owner, w->cmd.lock.kind) || fence_has_lost(w->m, &w->cmd.lock))
             commit_start(w, inode_heir(w->node));
         else
             reply(w, 0);

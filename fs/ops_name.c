@@ -4,8 +4,11 @@
 #include <linux/fs.h>
 
 #include "fs/acl.h"
+#include "fs/condition.h"
+#include "fs/fence.h"
 #include "fs/misplaced.h"
 #include "fs/mount.h"
+#include "fs/refusal.h"
 #include "fs/walk.h"
 
 /* ---- what they share ---- */
@@ -25,6 +28,10 @@ static struct waiting *begin(fuse_req_t req, fuse_ino_t parent, const char *name
     }
     if (commit_possible(m) != 0) {
         fuse_reply_err(req, EROFS);
+        return NULL;
+    }
+    if (fence_is_lost(m, fence_of_caller(m, req))) { /* Some changes of uncommitted files need no command. */
+        fuse_reply_err(req, EIO);
         return NULL;
     }
     w = wait_new(m, req, then);
@@ -120,7 +127,8 @@ static void make_go(struct waiting *w, int error)
     enum name_kind kind;
     int rc = -error;
 
-    if (rc == 0 && walk_holds_up(w, NULL, make_go))
+    behind_first(w, NULL, NULL);
+    if (rc == 0 && (behind_holds_up(w, NULL, make_go) || walk_holds_up(w, NULL, make_go)))
         return;
     if (rc == 0 && inode_is_dead(&w->m->inodes, w->dir))
         rc = -ENOENT;
@@ -139,7 +147,6 @@ static void make_go(struct waiting *w, int error)
                               .gid = w->make.gid, .ino = w->make.ino};
     w->make.go = make_go;
     w->then = ops_made;
-    behind_first(w, NULL, NULL);
     wait_propose(w);
 }
 
@@ -198,6 +205,7 @@ static void lost_name(struct mount *m, struct inode *i)
     kept_written(m, i);
     if (i->n_writers == 0 && !i->committing)
         commit_drop_buffer(i);
+    refusal_clear(m, i);
 }
 
 void ops_names_lost(struct mount *m)
@@ -272,7 +280,7 @@ static void unlink_go(struct waiting *w, int error)
         inode_hold(w->node);
     }
     behind_first(w, v.links > 1 ? NULL : w->node, NULL); /* what nobody will read is not committed */
-    if (behind_wait(w, unlink_again) || (w->node != NULL && commit_busy(w, w->node, unlink_go)))
+    if (behind_holds_up(w, w->node, unlink_again) || (w->node != NULL && commit_busy(w, w->node, unlink_go)))
         return;
     if (w->node != NULL && w->node->fresh && w->node->buffer != NULL && w->node->buffer->doubt.number.sequence != 0) {
         w->then = unlink_again; /* it may be there already, or come later */
@@ -365,7 +373,7 @@ static void rmdir_go(struct waiting *w, int error)
     int rc = -error;
 
     behind_first(w, NULL, NULL);
-    if (rc == 0 && (behind_wait(w, rmdir_go) || walk_holds_up(w, NULL, rmdir_go)))
+    if (rc == 0 && (behind_holds_up(w, NULL, rmdir_go) || walk_holds_up(w, NULL, rmdir_go)))
         return;
     if (rc == 0)
         rc = check_rmdir(w, &v, &kind);
@@ -406,6 +414,7 @@ static void carried(struct waiting *w, int error)
             ops_names_changed(m, w->dir);
         i->fresh = false;
         i->own_rev = w->revision;
+        refusal_clear(m, i);
         if (there != NULL && there != i) {
             inode_hold(there);
             nodes_detach(m, there);
@@ -446,6 +455,7 @@ static void renamed(struct waiting *w, int error)
 
     if (error == ESTALE || error == ENOENT) {
         if (fresh) { /* who waits for what would have been a commit looks anew, and so does this */
+            w->rename.overtaken = (w->cmd.file.flags & FILE_EXPECT_REV) != 0;
             i->committing = false;
             commit_ended(w->m, i, 0);
             commit_rest(w->m, i);
@@ -474,12 +484,26 @@ static bool takes_content(const struct waiting *w, const struct view *from)
     const struct inode *i = w->node;
     const struct buffer *b = i->buffer;
 
-    if (b != NULL && (b->size > FILE_MAX_BYTES || b->doubt.number.sequence != 0))
+    if (b == NULL || b->size > FILE_MAX_BYTES || b->doubt.number.sequence != 0 || w->rename.overtaken ||
+        condition_of(w->m, i) != NULL)
         return false;
-    return i->fresh || (w->m->opt.commit_at_fsync && b != NULL && b->dirty && b->absent_bytes == 0 && i->type == S_IFREG &&
+    if (b->appended != 0) /* Appended lines go behind those of other nodes, and must not be sent twice after a timeout. */
+        return false;
+    return i->fresh || (w->m->opt.commit_at_fsync && b->dirty && !b->unwanted && b->absent_bytes == 0 && i->type == S_IFREG &&
                         (b->base_bytes == 0 || buffer_builds_on(b) == 0) && /* else others may have written to it */
-                        from->links <= 1 && list_empty(&i->locks) && i->expect_rev == 0 &&
-                        (w->rename.flags & RENAME_EXCHANGE) == 0);
+                        from->links <= 1 && list_empty(&i->locks) && (w->rename.flags & RENAME_EXCHANGE) == 0);
+}
+
+/* The content of a rename replaces all that the file has. Unless the writer has truncated the file, the cluster must refuse that
+ * if another node has written to the file or has made it. */
+static void protect_others(const struct mount *m, const struct buffer *b, struct file_op *f)
+{
+    struct store_meta meta;
+
+    if (b->written_at.all || store_read_meta(m->read, &meta) < 0 || meta.cluster_version < VERSION_0_4)
+        return;
+    f->flags |= FILE_EXPECT_REV;
+    f->expect_rev = b->base_rev;
 }
 
 static int set_rename(struct waiting *w, const struct view *from, const struct view *to)
@@ -508,8 +532,11 @@ static int set_rename(struct waiting *w, const struct view *from, const struct v
         f->flags |= FILE_NOREPLACE;
     if (w->rename.flags & RENAME_EXCHANGE)
         f->flags |= FILE_EXCHANGE;
+    w->fence = 0;
     if (!takes_content(w, from))
         return 0;
+    w->fence = buffer_fence_lease(i->buffer);
+    protect_others(w->m, i->buffer, f);
     f->flags |= FILE_WITH_VALUE;
     f->attrs = i->buffer->attrs;
     f->attrs.mode = S_IFREG | (i->buffer->attrs.mode & 07777);
@@ -548,6 +575,16 @@ static int check_rename(struct waiting *w, const struct view *from, const struct
     return rc < 0 ? rc : rc == 0 ? -ENOTEMPTY : 0;
 }
 
+static int check_refusals(struct waiting *w, const struct view *to)
+{
+    const bool exchange = (w->rename.flags & RENAME_EXCHANGE) != 0;
+    int error = refusal_for_move(w->m, heir_of(w->m, w->node));
+
+    if (error == 0 && exchange && to->seen.node != NULL)
+        error = refusal_for_move(w->m, heir_of(w->m, to->seen.node));
+    return error != 0 ? error : refusal_for_order(w, to->seen.node);
+}
+
 static void rename_go(struct waiting *w, int error)
 {
     struct mount *m = w->m;
@@ -579,7 +616,12 @@ static void rename_go(struct waiting *w, int error)
     behind_first(w, w->node, to.links > 1 ? NULL : to.seen.node);
     if (behind_wait(w, rename_again) || commit_busy(w, w->node, rename_go))
         return;
-    if ((m->opt.commit_at_fsync || w->node->fresh) && !w->rename.committed && !takes_content(w, &from)) {
+    rc = check_refusals(w, &to);
+    if (rc != 0) {
+        wait_fail(w, rc);
+        return;
+    }
+    if (((m->opt.commit_at_fsync && !w->rename.committed) || w->node->fresh) && !takes_content(w, &from)) {
         w->rename.committed = true;
         w->then = rename_again;
         commit_start(w, heir_of(m, w->node));

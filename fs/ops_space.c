@@ -49,18 +49,20 @@ void ops_fallocate(fuse_req_t req, fuse_ino_t id, int mode, off_t offset, off_t 
     }
     if ((mode & ~(zeroes | FALLOC_FL_KEEP_SIZE)) != 0 || (mode & zeroes) == zeroes)
         rc = -EOPNOTSUPP;
-    else if (!h->writes || h->node->lock_lost)
-        rc = h->node->lock_lost ? -EIO : -EBADF;
+    else if (!h->writes)
+        rc = -EBADF;
     else if (offset < 0 || length <= 0 || end > m->opt.max_file_bytes)
         rc = offset < 0 || length <= 0 ? -EINVAL : -EFBIG;
     else
-        rc = -commit_possible(m);
+        rc = -admit_change(m, req, h->node, h);
     if (rc == 0)
         rc = view_stat(m, h->node, &st);
     if (rc == 0 && (mode & zeroes) == 0 && ((mode & FALLOC_FL_KEEP_SIZE) != 0 || end <= (uint64_t)st.st_size)) {
         fuse_reply_err(req, 0);
         return;
     }
+    if (rc == 0)
+        rc = -admit_content(m);
     if (rc == 0)
         rc = commit_buffer(m, h->node, false, &b);
     if (rc == 0 && (mode & zeroes) != 0)
@@ -71,6 +73,7 @@ void ops_fallocate(fuse_req_t req, fuse_ino_t id, int mode, off_t offset, off_t 
         buffer_touch(b, mount_now_ns(), client_now_ms());
         b->written = true;
         changer_note(&b->by, req);
+        admit_changed(m, req, h->node, h, 0);
     }
     fuse_reply_err(req, errno_of(rc));
 }

@@ -86,6 +86,22 @@ void spans_add_all(struct spans *s, const struct spans *more)
         spans_add(s, more->at[i].start, more->at[i].end);
 }
 
+void spans_remove(struct spans *s, uint64_t start, uint64_t end)
+{
+    struct span whole = {0, SPANS_TO_END};
+    const struct spans former = s->all ? (struct spans){.at = &whole, .n = 1} : *s;
+    struct spans rest = {0};
+
+    for (size_t i = 0; i < former.n; i++) {
+        const struct span part = former.at[i];
+
+        spans_add(&rest, part.start, part.end < start ? part.end : start);
+        spans_add(&rest, part.start > end ? part.start : end, part.end);
+    }
+    spans_clear(s);
+    *s = rest;
+}
+
 uint64_t spans_end(const struct spans *s)
 {
     return s->all ? SPANS_TO_END : s->n != 0 ? s->at[s->n - 1].end : 0;

@@ -27,6 +27,7 @@ struct spans {
 
 void spans_add(struct spans *s, uint64_t start, uint64_t end);
 void spans_add_all(struct spans *s, const struct spans *more);
+void spans_remove(struct spans *s, uint64_t start, uint64_t end);
 void spans_clear(struct spans *s);
 /* Where the last one ends; 0: there is none. */
 uint64_t spans_end(const struct spans *s);

@@ -1,76 +1,138 @@
-/* open() calls that the kernel repeats. A node that loses its name between lookup and open is ESTALE: the kernel does both once
- * more, and tells the user if that fails too. Where many change one name a second time is not rare. So it is remembered for whom
- * that was. His next lookups of the name wait for a barrier, and what they lead to is opened without one, even if it has lost the
- * name by then: it had it while the call was under way. That is as true of a later call, if the first has ended without another
- * open. */
-#include <errno.h>
-
+/* Calls that the kernel repeats. A request about a node that has lost its name since the lookup fails with ESTALE. The kernel then
+ * resolves the path once more, and tells the user if that attempt fails too. Where many change one name, a second failure would
+ * not be rare. So the mount remembers the thread. Its next lookups wait for a barrier, and the file that they find is opened even
+ * if it has lost the name by then, because it had the name while the call was under way. The same is true for a later call, if
+ * the first one has ended without another request.
+ *
+ * All threads of other PID name spaces have the id 0. A record for them applies to one name, and to all of them. */
 #include "fs/mount.h"
-#include "fs/walk.h"
 
 static uint64_t hash_of(struct slice name)
 {
     return inode_name_hash(0, name);
 }
 
-void stale_opened(struct mount *m, fuse_req_t req, const struct inode *i)
+static void remove_record(struct mount *m, struct stale_open *s)
 {
-    m->stale[m->next_stale] = (struct stale_open){.tid = fuse_req_ctx(req)->pid, .node = i->id, .name = hash_of(i->name),
-                                                  .at_ms = client_now_ms()};
-    m->next_stale = (m->next_stale + 1) % STALE_OPENS;
-    m->stale_until_ms = client_now_ms() + STALE_AGAIN_MS;
-    walk_repeats(m, req);
+    m->n_stale--;
+    memmove(s, s + 1, (size_t)(m->stale + m->n_stale - s) * sizeof(*s));
 }
 
-static struct stale_open *find(struct mount *m, fuse_req_t req, struct slice name)
+/* A record outlasts the barrier of a lookup, which can take as long as the mount's timeout. */
+static void expire_records(struct mount *m)
+{
+    const uint64_t now_ms = m->n_stale != 0 ? client_now_ms() : 0;
+
+    for (size_t k = m->n_stale; k-- > 0;)
+        if (now_ms >= m->stale[k].at_ms + m->opt.timeout_ms + STALE_AGAIN_MS)
+            remove_record(m, &m->stale[k]);
+}
+
+/* name is NULL if any record of the thread will do. */
+static struct stale_open *find_record(struct mount *m, fuse_req_t req, const struct slice *name)
 {
     const pid_t tid = fuse_req_ctx(req)->pid;
 
-    if (m->stale_until_ms == 0)
-        return NULL;
-    if (client_now_ms() >= m->stale_until_ms) {
-        m->stale_until_ms = 0;
-        return NULL;
-    }
-    for (size_t i = 0; i < STALE_OPENS; i++)
-        if (m->stale[i].node != 0 && m->stale[i].tid == tid && m->stale[i].name == hash_of(name))
-            return &m->stale[i];
+    expire_records(m);
+    for (size_t k = m->n_stale; k-- > 0;)
+        if (m->stale[k].tid == tid && (tid != 0 || (name != NULL && m->stale[k].name == hash_of(*name))))
+            return &m->stale[k];
     return NULL;
+}
+
+void stale_end(struct mount *m, fuse_req_t req)
+{
+    struct stale_open *s = find_record(m, req, NULL);
+
+    if (s != NULL)
+        remove_record(m, s);
+}
+
+void stale_refused(struct mount *m, fuse_req_t req, const struct inode *opened)
+{
+    const pid_t tid = fuse_req_ctx(req)->pid;
+    const uint64_t now_ms = client_now_ms();
+
+    if (tid == 0 && opened == NULL)
+        return;
+    stale_end(m, req);
+    if (m->n_stale == STALE_OPENS)
+        remove_record(m, &m->stale[0]);
+    m->stale[m->n_stale++] = (struct stale_open){.tid = tid,
+                                                 .node = opened != NULL ? opened->id : 0,
+                                                 .name = opened != NULL ? hash_of(opened->name) : 0,
+                                                 .refused_ms = now_ms,
+                                                 .at_ms = now_ms};
+}
+
+bool stale_repeats(struct mount *m, fuse_req_t req)
+{
+    return find_record(m, req, NULL) != NULL;
 }
 
 bool stale_looks_again(struct mount *m, fuse_req_t req, struct slice name)
 {
-    return find(m, req, name) != NULL || walk_looks_again(m, req);
+    struct stale_open *s = find_record(m, req, &name);
+
+    if (s != NULL && ++s->lookups > STALE_LOOKUPS) {
+        remove_record(m, s);
+        return false;
+    }
+    if (s != NULL)
+        s->at_ms = client_now_ms();
+    return s != NULL;
 }
 
+/* Threads without an id can be in their second try at the same time, and each of them needs a record of what it has found. */
 void stale_looked_up(struct mount *m, fuse_req_t req, struct slice name, const struct inode *found)
 {
-    struct stale_open *s = find(m, req, name);
+    struct stale_open *s = find_record(m, req, &name);
 
-    if (s != NULL)
-        s->found = found->id;
+    for (size_t k = 0; s != NULL && s->tid == 0 && s->found != 0 && k < m->n_stale; k++)
+        if (m->stale[k].tid == 0 && m->stale[k].name == s->name && m->stale[k].found == 0)
+            s = &m->stale[k];
+    if (s == NULL)
+        return;
+    s->found = found != NULL ? found->id : 0;
+    s->at_ms = client_now_ms();
+}
+
+bool stale_has_found(struct mount *m, fuse_req_t req, const struct inode *node)
+{
+    expire_records(m);
+    for (size_t k = 0; k < m->n_stale; k++)
+        if (m->stale[k].found == node->id && m->stale[k].tid != 0 && (req == NULL || m->stale[k].tid == fuse_req_ctx(req)->pid))
+            return true;
+    return false;
 }
 
 /* When the kernel comes with the same dead node again, that is what its caller holds, and no name led to it.
  *
- * All threads of other name spaces have the number 0, so what is remembered of one counts for all of them until it is too old.
- * That takes a lookup for each open(), which the kernel does not make where it keeps names. */
-bool stale_opened_again(struct mount *m, fuse_req_t req, const struct inode *node)
+ * A record of threads without an id counts only for a short time, since it may be another thread's. It relies on a lookup for each
+ * open(), which the kernel does not make where it keeps names. */
+bool stale_opened_again(struct mount *m, fuse_req_t req, const struct inode *node, bool *ret_confirmed)
 {
-    const bool dead = inode_is_dead(&m->inodes, node);
     const pid_t tid = fuse_req_ctx(req)->pid;
     const bool looks = tid != 0 || m->opt.names_s == 0;
-    bool again = false;
 
-    for (size_t i = 0; i < STALE_OPENS && !again; i++) {
-        struct stale_open *s = &m->stale[i];
-        const bool holds = dead && s->node == node->id;
+    *ret_confirmed = false;
+    expire_records(m);
+    for (size_t k = 0; k < m->n_stale; k++) {
+        struct stale_open *s = &m->stale[k];
+        const uint64_t now_ms = client_now_ms();
+        const bool is_recent = now_ms < s->at_ms + STALE_AGAIN_MS;
 
-        if (s->node == 0 || s->tid != tid)
+        if (s->tid != tid)
             continue;
-        again = (holds || (looks && s->found == node->id)) && client_now_ms() < s->at_ms + STALE_AGAIN_MS;
-        if (tid != 0 || (again && holds))
-            s->node = 0;
+        if (s->node == node->id && inode_is_dead(&m->inodes, node) && (tid != 0 || now_ms < s->refused_ms + STALE_AGAIN_MS)) {
+            remove_record(m, s);
+            *ret_confirmed = true;
+            return true;
+        }
+        if (looks && s->found == node->id && (tid != 0 || is_recent)) {
+            *ret_confirmed = is_recent;
+            return true;
+        }
     }
-    return again || walk_found_again(m, req, node);
+    return false;
 }

@@ -29,6 +29,19 @@ static int compare_name(void *ctx, struct slice name, const struct view *view)
     return c->t->rc;
 }
 
+static int compare_former_names(struct comparison *c)
+{
+    const struct view_source old = {.r = c->t->old};
+    struct name_place p;
+    int rc = 0;
+
+    name_place_init(&p);
+    if (view_place(c->t->m, c->dir, &p) == 0 && tail_origin(c->t, &p) == 0)
+        rc = view_list_source(c->t->m, &old, &p, compare_name, c);
+    name_place_fini(&p);
+    return rc;
+}
+
 static int compare_all(struct tail *t)
 {
     struct inode_table *table = &t->m->inodes;
@@ -52,7 +65,7 @@ static int compare_all(struct tail *t)
         struct comparison c = {t, dirs[i]};
 
         if (rc == 0)
-            rc = view_list(t->m, t->old, dirs[i], compare_name, &c);
+            rc = compare_former_names(&c);
         if (rc == 0)
             rc = view_list(t->m, t->new, dirs[i], compare_name, &c);
         inode_release(table, dirs[i]);
@@ -95,19 +108,14 @@ static void sync_name(struct tail *t, const struct touched *at)
     if (child == NULL || inode_is_dead(&m->inodes, at->dir) || tail_view_after(t, at->dir, at->name, &v) < 0)
         return;
     if (child->fresh) {
-        if (v.seen.type == 0)
+        /* While its creation is under way, another file can have the name and lose it again before the command is applied. */
+        const bool is_undecided = v.seen.type == 0 || (child->buffer != NULL && child->buffer->creating);
+
+        if (v.seen.ino != child->ino && !child->created && is_undecided && !is_replaced(m, child, v.seen.ino))
             return;
-        if (v.seen.type == S_IFREG && !is_replaced(m, child, v.seen.ino) &&
-            (v.seen.ino == child->ino || ops_may_adopt(m, child, &v))) {
-            /* Made by somebody too, or by our own commit: it is that one now, with the owner and mode that it has there. */
-            child->fresh = false;
-            if (child->buffer != NULL && v.seen.ino != child->ino)
-                child->buffer->attrs.has = 0;
-            inode_renumber(&m->inodes, child, v.seen.ino);
-            if (child->buffer != NULL && child->buffer->untouched && !child->committing)
-                commit_drop_buffer(child); /* there was nothing of ours in it */
+        /* Made by somebody too, or by our own commit: it is that one now. */
+        if ((v.seen.ino == child->ino || (!child->created && !is_replaced(m, child, v.seen.ino))) && nodes_adopt(m, child, &v))
             return;
-        }
     } else {
         struct seen known = {.type = child->type, .implicit = child->implicit, .ino = child->ino};
 
@@ -169,10 +177,14 @@ int tail_advance(struct mount *m)
     if (rc < 0)
         goto done;
     if (t.old != NULL && (store_read_revision(t.new) > m->revision || store != m->store)) {
+        const bool same_history = m->epoch != 0 && store_read_revision(t.new) >= m->revision;
+
         m->tail = &t;
-        rc = m->epoch != 0 && store_read_revision(t.new) >= m->revision ? tail_read_rows(&t) : 1;
+        rc = same_history ? tail_read_rows(&t) : 1;
         compared = rc == 1;
-        if (rc == 1)
+        if (compared)
+            rc = same_history ? tail_find_moves(&t) : 0;
+        if (compared && rc == 0)
             rc = compare_all(&t);
         for (size_t i = 0; rc == 0 && t.n_renames != 0 && i < t.n_touched; i++)
             tail_touch_again(&t, t.touched[i].dir, t.touched[i].name);
@@ -185,15 +197,15 @@ int tail_advance(struct mount *m)
         log_warn(&m->log, "cannot read changes after revision %lld: %s", (long long)m->revision, strerror(-rc));
         goto done;
     }
+    m->read = t.new;
     if (t.old != NULL && (store != m->store || store_read_compacted(t.new) > store_read_compacted(t.old))) {
-        kept_save(m, t.old);
+        kept_save(m, t.old, store != m->store ? INT64_MAX : store_read_compacted(t.new));
         ops_save_content(m, t.old, t.new);
     }
     store_read_end(t.old);
     if (m->store != NULL && m->store != store)
         store_close(m->store);
     m->store = store;
-    m->read = t.new;
     m->epoch = store_epoch(store);
     m->revision = store_read_revision(t.new);
     for (size_t i = 0; i < t.n_touched; i++)

@@ -1,4 +1,4 @@
-/* tail.h - one step from one revision to the next: what tail.c, tail_rows.c and tail_touch.c share.
+/* tail.h - one step from one revision to the next: what the files tail*.c share.
  *
  * Process: the mount's front end.
  * Thread:  its loop.
@@ -62,6 +62,8 @@ bool tail_is_watched(const struct mount *m, const struct inode *dir, struct slic
 int tail_grow(void **array, size_t n, size_t *cap, size_t item_bytes);
 /* Where a place below directories that were renamed in this advance was before them. -ENOENT: nowhere. */
 int tail_place_before(const struct tail *t, struct name_place *p);
+/* The same, but renames of the place itself are undone too. */
+int tail_origin(const struct tail *t, struct name_place *p);
 /* What users saw under a name until now, and what they will. */
 int tail_view_before(struct tail *t, struct inode *dir, struct slice name, struct view *v);
 int tail_view_after(struct tail *t, struct inode *dir, struct slice name, struct view *v);
@@ -81,5 +83,12 @@ void tail_tell_own(struct tail *t, struct inode *dir, struct slice name, const s
 
 /* Reads what is new. 1: it has been compacted away. */
 int tail_read_rows(struct tail *t);
+/* Follows a row of EVENT_RENAME. */
+void tail_rename(struct tail *t, const struct row *row, bool own);
+
+/* ---- tail_moves.c: renames whose rows are gone ---- */
+
+/* Moves directories and open files to the places that their inode numbers have in the new snapshot. */
+int tail_find_moves(struct tail *t);
 
 #endif

@@ -264,6 +264,8 @@ static void row_change(struct tail *t, const struct row *row, bool own)
             cached_names_changed(m, dir, !is_dir);
         if (dir != NULL && (own || rights_show(m, row->key, is_dir))) {
             child = inode_child(&m->inodes, dir, name);
+            if (child != NULL && child->fresh && !gone && row->ino == child->ino)
+                child->created = true;
             if (child != NULL && child->buffer != NULL && (!own || row->kind == EVENT_ATTR || !child->committing))
                 child->buffer->overtaken = true; /* also an own attribute, or a truncation by another link, is a newer revision */
             if (child != NULL && !is_dir)
@@ -363,6 +365,12 @@ static void rename_known(struct tail *t, const struct row *row, bool own, struct
     uint64_t size = 0;
     struct view v;
 
+    /* The other node has moved a file of its own. The new file of this mount is still to be created under the old name. */
+    if (!own && !exchange && node != NULL && node->fresh && !node->created) {
+        tail_touch(t, dir, name, TOUCH_NAME);
+        tail_touch(t, dir2, name2, TOUCH_NAME);
+        return;
+    }
     /* Both names need a node to be matched by: is the one thing there the other thing that was here. */
     if (!shows && shows2 && !exchange)
         node = hidden_node(t, dir, name, &size);
@@ -407,7 +415,7 @@ static void rename_known(struct tail *t, const struct row *row, bool own, struct
         inode_release(&m->inodes, there);
 }
 
-static void row_rename(struct tail *t, const struct row *row, bool own)
+void tail_rename(struct tail *t, const struct row *row, bool own)
 {
     struct mount *m = t->m;
     struct bytes from, to;
@@ -514,7 +522,7 @@ int tail_read_rows(struct tail *t)
             bool own = wait_is_own(m, row->revision, row->session, row->sequence);
 
             if (row->kind == EVENT_RENAME)
-                row_rename(t, row, own);
+                tail_rename(t, row, own);
             else
                 row_change(t, row, own);
             rc = t->rc;

@@ -31,9 +31,9 @@ int tail_grow(void **array, size_t n, size_t *cap, size_t item_bytes)
 
 /* ---- before and after ---- */
 
-static bool is_beneath(struct slice key, struct slice dir)
+static bool is_beneath(struct slice key, struct slice dir, bool or_equal)
 {
-    return key.len > dir.len && slice_has_prefix(key, dir) && key.data[dir.len] == '/';
+    return slice_has_prefix(key, dir) && (key.len > dir.len ? key.data[dir.len] == '/' : or_equal);
 }
 
 static void replace_prefix(struct bytes *key, size_t old_len, struct slice prefix, struct bytes *scratch)
@@ -45,8 +45,7 @@ static void replace_prefix(struct bytes *key, size_t old_len, struct slice prefi
     bytes_append(key, bytes_slice(scratch));
 }
 
-/* Where a place below directories that were renamed in this advance was before them. -ENOENT: nowhere. */
-int tail_place_before(const struct tail *t, struct name_place *p)
+static int undo_renames(const struct tail *t, struct name_place *p, bool own_too)
 {
     struct bytes scratch;
     int rc = 0;
@@ -56,11 +55,11 @@ int tail_place_before(const struct tail *t, struct name_place *p)
         const struct rename *r = &t->renames[i];
         struct slice key = bytes_slice(&p->key);
 
-        if (is_beneath(key, r->to)) {
+        if (is_beneath(key, r->to, own_too)) {
             if (p->kind == NAME_PIECE)
                 p->dir_len = p->dir_len - r->to.len + r->from.len;
             replace_prefix(&p->key, r->to.len, r->from, &scratch);
-        } else if (is_beneath(key, r->from)) {
+        } else if (is_beneath(key, r->from, own_too)) {
             if (!r->exchange) {
                 rc = -ENOENT;
                 break;
@@ -71,6 +70,16 @@ int tail_place_before(const struct tail *t, struct name_place *p)
     }
     bytes_fini(&scratch);
     return rc;
+}
+
+int tail_place_before(const struct tail *t, struct name_place *p)
+{
+    return undo_renames(t, p, false);
+}
+
+int tail_origin(const struct tail *t, struct name_place *p)
+{
+    return undo_renames(t, p, true);
 }
 
 /* What users saw under a name until now. */

@@ -26,6 +26,14 @@ static void ask(struct mount *m, uint64_t *ids, size_t count)
     m->cannot_forget = writev(fuse_session_fd(m->session), parts, 3) < 0 && errno == EINVAL;
 }
 
+void unused_ask_dead(struct mount *m, const struct inode *i)
+{
+    uint64_t id = i->id;
+
+    if (!m->cannot_forget && i->nlookup > 0 && i->n_opened == 0 && i->shown == NULL)
+        ask(m, &id, 1);
+}
+
 void unused_ask(struct mount *m, const struct announced *d)
 {
     const uint64_t now_ms = client_now_ms();

@@ -13,10 +13,13 @@
 #define FS_UNUSED_H
 
 struct announced;
+struct inode;
 struct mount;
 
 /* An event of the name is to be raised: asks for its directory, if that was not done just now. What is not in use is in a FORGET
  * that the loop reads next. */
 void unused_ask(struct mount *m, const struct announced *d);
+/* The same for a file that has lost its name, unless it is open. */
+void unused_ask_dead(struct mount *m, const struct inode *i);
 
 #endif

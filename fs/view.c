@@ -550,6 +550,19 @@ int view_list_source(const struct mount *m, const struct view_source *s, const s
     return rc;
 }
 
+/* Another node's file can have the name of a new one while the creation of that is under way. */
+static bool is_listed(const struct mount *m, struct store_read *r, const struct inode *i)
+{
+    struct name_place place;
+    struct view v;
+    bool listed;
+
+    name_place_init(&place);
+    listed = view_place(m, i, &place) == 0 && view_at(m, r, &place, &v) == 0 && v.seen.type != 0;
+    name_place_fini(&place);
+    return listed;
+}
+
 int view_list(const struct mount *m, struct store_read *r, const struct inode *dir, view_name_fn emit, void *ctx)
 {
     const struct view_source now = {.r = r};
@@ -569,7 +582,7 @@ int view_list(const struct mount *m, struct store_read *r, const struct inode *d
         const struct inode *child = LIST_ITEM(it, struct inode, sibling);
         struct view v;
 
-        if (!child->fresh)
+        if (!child->fresh || is_listed(m, r, child))
             continue;
         view_fresh(child, &v);
         rc = emit(ctx, child->name, &v);

@@ -13,6 +13,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "fs/fence.h"
 #include "fs/misplaced.h"
 #include "fs/mount.h"
 
@@ -233,11 +234,34 @@ void wait_barrier(struct waiting *w)
         wait_newest(w);
 }
 
+static bool has_fence_field(const struct command *cmd)
+{
+    return cmd->kind >= COMMAND_FILE_WRITE && cmd->kind <= COMMAND_FILE_REMOVEXATTR;
+}
+
+/* Every change passes here, so none can miss its fence. Returns false if the cluster would refuse the command for it. */
+static bool set_fence(struct waiting *w)
+{
+    int64_t fence = w->fence;
+
+    if (w->settles.sequence != 0 ||
+        (!has_fence_field(&w->cmd) && w->cmd.kind != COMMAND_PUT && w->cmd.kind != COMMAND_DELETE_RANGE))
+        return true;
+    if (!fence_is_lost(w->m, fence) && fence_of_caller(w->m, w->req) != 0)
+        fence = fence_of_caller(w->m, w->req);
+    if (has_fence_field(&w->cmd))
+        w->cmd.file.fence = fence;
+    return !fence_is_lost(w->m, fence);
+}
+
 void wait_propose(struct waiting *w)
 {
     misplaced_guard(w->m, &w->cmd);
-    w->row_seen = false;
-    ask(w);
+    w->row_seen = w->took_revision = false;
+    if (set_fence(w))
+        ask(w);
+    else
+        set_answered(w, STATUS_FENCED, 0);
 }
 
 bool wait_is_own(struct mount *m, int64_t revision, uint64_t session, uint64_t sequence)
@@ -286,6 +310,7 @@ static void go_on(struct waiting *w, int error)
 
 void wait_end(struct waiting *w, int error)
 {
+    w->abandoned = w->state == WAIT_ANSWER;
     w->ticket = 0;
     go_on(w, error);
 }
@@ -357,7 +382,9 @@ static void settle_one(struct waiting *w, uint64_t now_ms)
         }
         return;
     }
-    if (m->stopping) {
+    if (w->status == STATUS_FENCED && has_fence_field(&w->cmd) && w->cmd.file.fence == m->locks.lease)
+        locks_lose(m);
+    if (m->stopping || (w->doubt.sequence != 0 && w->settles.sequence == 0)) { /* A command in doubt must not be sent anew. */
         go_on(w, error_of(w->status));
         return;
     }

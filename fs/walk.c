@@ -15,7 +15,6 @@ struct walk {
     bool confirmed;    /* the last lookup has waited for a barrier */
     uint64_t found;    /* id of what it led to; 0: nothing */
     uint64_t at_ms;    /* when it was answered */
-    uint64_t again_ms; /* until then the kernel may be repeating a call */
     uint64_t refused;  /* inode_name_hash() of the name in a dead directory whose lookup was just refused; 0: none */
     wait_then go;      /* of a request that waits for its barrier, */
     struct command *cmd; /* which would forget this */
@@ -54,17 +53,12 @@ static struct walk *find_or_begin(struct mount *m, fuse_req_t req)
     return *k;
 }
 
-static bool is_again(const struct walk *k)
-{
-    return k != NULL && k->again_ms != 0 && client_now_ms() < k->again_ms;
-}
-
 /* A call that ends with a lookup, as stat(2) does, leaves its steps behind. They only cause a needless repetition. */
 static struct walk *find_current(struct mount *m, fuse_req_t req)
 {
     struct walk *k = find(m, req);
 
-    return k != NULL && k->n_steps != 0 && !is_again(k) && client_now_ms() < k->at_ms + WALK_PAUSE_MS ? k : NULL;
+    return k != NULL && k->n_steps != 0 && !stale_repeats(m, req) && client_now_ms() < k->at_ms + WALK_PAUSE_MS ? k : NULL;
 }
 
 static uint64_t name_of(const struct inode *i)
@@ -169,7 +163,7 @@ void walk_refuse(struct mount *m, fuse_req_t req)
         m->walk_pause.until_ms = now_ms + WALK_REPEAT_MS;
         m->walk_pause.echoes = m->echoes;
     }
-    walk_repeats(m, req);
+    walk_repeats(m, req, NULL);
     fuse_reply_err(req, ESTALE);
 }
 
@@ -206,26 +200,13 @@ bool walk_refuses(struct mount *m, fuse_req_t req, const struct inode *i)
 
 /* ---- calls that the kernel repeats ---- */
 
-void walk_repeats(struct mount *m, fuse_req_t req)
+void walk_repeats(struct mount *m, fuse_req_t req, const struct inode *opened)
 {
     struct walk *k = find_or_begin(m, req);
 
-    if (k == NULL)
-        return;
-    clear(k, k->tid);
-    k->again_ms = client_now_ms() + STALE_AGAIN_MS;
-}
-
-bool walk_looks_again(struct mount *m, fuse_req_t req)
-{
-    return is_again(find(m, req));
-}
-
-bool walk_found_again(struct mount *m, fuse_req_t req, const struct inode *i)
-{
-    const struct walk *k = find(m, req);
-
-    return is_again(k) && k->confirmed && k->found == i->id;
+    if (k != NULL)
+        clear(k, k->tid);
+    stale_refused(m, req, opened);
 }
 
 /* ---- requests that end a walk ---- */
@@ -244,8 +225,9 @@ void walk_end(struct waiting *w, bool confirms)
             w->walk->confirmed = current->confirmed || confirms;
         }
     }
-    if (is_again(k))
+    if (stale_repeats(w->m, w->req))
         w->m->walk_pause.until_ms = 0;
+    stale_end(w->m, w->req);
     if (k != NULL)
         clear(k, k->tid);
 }

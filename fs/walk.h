@@ -36,12 +36,8 @@ void walk_refuse_lookup(struct waiting *w);
 /* True: a lookup in a dead directory is the second one of that attempt, and has been refused too. */
 bool walk_refuses_again(struct mount *m, fuse_req_t req, const struct inode *dir, struct slice name);
 
-/* The request is about to be answered with ESTALE for another reason. */
-void walk_repeats(struct mount *m, fuse_req_t req);
-/* After that, or a refusal: a lookup is to wait for a barrier, */
-bool walk_looks_again(struct mount *m, fuse_req_t req);
-/* and an open() of what the last one has found needs none. */
-bool walk_found_again(struct mount *m, fuse_req_t req, const struct inode *i);
+/* The request is about to be answered with ESTALE for another reason. opened is as for stale_refused(). */
+void walk_repeats(struct mount *m, fuse_req_t req, const struct inode *opened);
 
 /* The request of w ends the walk of its caller, and takes it over. confirms: the request begins with a barrier. */
 void walk_end(struct waiting *w, bool confirms);

@@ -10,6 +10,7 @@
 #include "base/acl.h"
 #include "fs/acl.h"
 #include "fs/caller.h"
+#include "fs/condition.h"
 #include "fs/misplaced.h"
 #include "fs/mount.h"
 #include "fs/walk.h"
@@ -64,8 +65,8 @@ static int own_value(const struct mount *m, const struct inode *i, const struct 
     int64_t number = 0;
     int rc;
 
-    if (strcmp(name, EXPECT) == 0)
-        number = i->expect_rev;
+    if (strcmp(name, EXPECT) == 0 && condition_of(m, i) != NULL)
+        number = condition_of(m, i)->revision;
     else if (strcmp(name, "lock_token") == 0)
         number = (int64_t)i->lock_token;
     if (number == 0) {
@@ -305,37 +306,16 @@ static void change(fuse_req_t req, struct inode *i, const char *name, const stru
         change_go(w, 0);
 }
 
-/* What the next commit of the file's content is to find: kept with the node, which is held until then. */
+/* What the next commit of the file's content is to find. */
 static int expect(struct mount *m, struct inode *i, const char *value, size_t size)
 {
     int64_t revision = 0;
-    struct name_place p;
-    int rc = 0;
 
     if (value != NULL && virtual_number(slice_make(value, size), &revision) < 0)
         return -EINVAL;
-    if (value == NULL && i->expect_rev == 0)
+    if (value == NULL && condition_of(m, i) == NULL)
         return -ENODATA;
-    if (i->type != S_IFREG)
-        return -EOPNOTSUPP;
-    name_place_init(&p);
-    if (value != NULL)
-        rc = view_place(m, i, &p);
-    if (rc == 0 && value != NULL && p.kind != NAME_NODE)
-        rc = -EOPNOTSUPP;
-    name_place_fini(&p);
-    if (rc < 0)
-        return rc;
-    if (i->expect_rev == 0 && m->expecting >= EXPECT_MAX)
-        return -ENOSPC;
-    if (i->expect_rev == 0) {
-        inode_hold(i);
-        m->expecting++;
-    }
-    i->expect_rev = revision;
-    if (revision == 0)
-        commit_expected(m, i);
-    return 0;
+    return i->type == S_IFREG ? condition_set(m, i, revision) : -EOPNOTSUPP;
 }
 
 /* value: of an access list that is to be set. */

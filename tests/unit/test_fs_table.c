@@ -785,15 +785,12 @@ static void marks_are_kept_by_owner_and_kind(void **state)
     assert_int_equal(inode_table_init(&m.inodes), 0);
     i = inode_new(&m.inodes, m.inodes.root, S("f"), S_IFREG, 5);
     assert_non_null(i);
-    m.locks.lease = 77;
-    assert_int_equal(locks_fence(&m, i), 0);
     locks_mark(&m, i, 1, LOCK_POSIX, &handle);
     m.locks.next_request = 1;
     locks_mark(&m, i, 1, LOCK_POSIX, &handle);
     locks_mark(&m, i, 1, LOCK_FLOCK, &handle);
     locks_mark(&m, i, 2, LOCK_FLOCK, NULL);
     assert_int_equal(m.locks.n_marks, 3);
-    assert_int_equal(locks_fence(&m, i), 77);
     assert_true(locks_marked(i, 1, LOCK_POSIX) && locks_marked(i, 2, 0) && !locks_marked(i, 2, LOCK_POSIX));
     locks_unmark(&m, i, 1, LOCK_POSIX, 0); /* asked for again since then */
     assert_true(locks_marked(i, 1, LOCK_POSIX));
@@ -801,7 +798,6 @@ static void marks_are_kept_by_owner_and_kind(void **state)
     assert_true(locks_marked(i, 1, LOCK_FLOCK) && !locks_marked(i, 1, LOCK_POSIX));
     locks_unmark(&m, i, 0, 0, UINT64_MAX);
     assert_int_equal(m.locks.n_marks, 0);
-    assert_int_equal(locks_fence(&m, i), 0);
     inode_release(&m.inodes, i);
     inode_table_fini(&m.inodes);
 }

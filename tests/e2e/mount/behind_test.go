@@ -306,7 +306,7 @@ func TestContentThatDoesNotFitIsReplacedInTime(t *testing.T) {
 	expectIn(t, c.Nodes[1].Mount, "cat f", "small\n")
 }
 
-// The error of a commit that nobody waited for is told by the next close() or fsync() of the file, once.
+// The error of a commit that nobody waited for is told by the next call on the file, once.
 func TestErrorsAreToldAtTheNextClose(t *testing.T) {
 	c, beside := threeBeside(t, "commit=fsync", "--quota-backend-bytes", fmt.Sprint(16<<20), "--auto-compaction-retention=0")
 	r := rand.NewChaCha8([32]byte{1})

@@ -5,6 +5,7 @@ import (
 	"io"
 	"net"
 	"path/filepath"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -18,6 +19,7 @@ const proposeFrame, proposedFrame, barrierFrame = 4, 5, 6 // docs/formats/socket
 type gate struct {
 	mu      sync.Mutex
 	arrived atomic.Int32 // frames that wait
+	passed  atomic.Int32
 }
 
 // shut holds frames back until the function that it returns is called.
@@ -26,11 +28,22 @@ func (g *gate) shut() (open func()) {
 	return sync.OnceFunc(g.mu.Unlock)
 }
 
+// passOne lets the frame through that is waiting at the shut gate, and shuts the gate again.
+func (g *gate) passOne(open func()) func() {
+	before, waits := g.passed.Load(), g.arrived.Load() > 0
+	open()
+	for waits && g.passed.Load() == before {
+		runtime.Gosched()
+	}
+	return g.shut()
+}
+
 // pass returns when the gate is open.
 func (g *gate) pass() {
 	g.arrived.Add(1)
 	g.mu.Lock()
 	g.arrived.Add(-1)
+	g.passed.Add(1)
 	g.mu.Unlock()
 }
 
@@ -53,10 +66,11 @@ func carry(from, to net.Conn, before func(frameType byte)) {
 	}
 }
 
-// gates can hold back the proposals of a mount, their results, and all that the node sends to it.
+// gates can hold back the proposals and barriers of a mount, the results of proposals, and all that the node sends to it.
 type gates struct {
-	proposals, results, answers gate
-	questions                   atomic.Int32 // proposals and barriers so far
+	proposals, barriers, results, answers gate
+	ended                                 atomic.Bool  // The mount has closed its line, and all its frames have been passed on.
+	questions                             atomic.Int32 // proposals and barriers so far
 }
 
 func mountBehindGates(t *testing.T, n *cluster.Node, options string) (dir string, line *gates) {
@@ -77,14 +91,20 @@ func mountBehindGates(t *testing.T, n *cluster.Node, options string) (dir string
 		if err != nil {
 			return
 		}
-		go carry(front, node, func(frameType byte) {
-			if frameType == proposeFrame || frameType == barrierFrame {
-				line.questions.Add(1)
-			}
-			if frameType == proposeFrame {
-				line.proposals.pass()
-			}
-		})
+		go func() {
+			defer line.ended.Store(true)
+			carry(front, node, func(frameType byte) {
+				if frameType == proposeFrame || frameType == barrierFrame {
+					line.questions.Add(1)
+				}
+				if frameType == proposeFrame {
+					line.proposals.pass()
+				}
+				if frameType == barrierFrame {
+					line.barriers.pass()
+				}
+			})
+		}()
 		carry(node, front, func(frameType byte) {
 			if frameType == proposedFrame {
 				line.results.pass()

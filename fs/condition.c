@@ -1,0 +1,101 @@
+#include "fs/condition.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+struct condition *condition_of_key(const struct mount *m, struct slice key)
+{
+    struct condition *c = m->conditions;
+
+    while (c != NULL && !slice_equal(slice_make(c->key, c->key_bytes), key))
+        c = c->next;
+    return c;
+}
+
+struct condition *condition_of(const struct mount *m, const struct inode *i)
+{
+    struct condition *c = m->conditions;
+    struct name_place p;
+
+    while (c != NULL && c->ino != i->ino)
+        c = c->next;
+    if (c != NULL || m->conditions == NULL)
+        return c;
+    name_place_init(&p);
+    if (view_place(m, i, &p) == 0 && p.kind == NAME_NODE)
+        c = condition_of_key(m, bytes_slice(&p.key));
+    name_place_fini(&p);
+    return c;
+}
+
+struct condition *condition_numbered(const struct mount *m, uint64_t number)
+{
+    struct condition *c = number != 0 ? m->conditions : NULL;
+
+    while (c != NULL && c->number != number)
+        c = c->next;
+    return c;
+}
+
+void condition_end(struct mount *m, struct condition *c)
+{
+    struct condition **at = &m->conditions;
+
+    while (*at != c)
+        at = &(*at)->next;
+    *at = c->next;
+    m->n_conditions--;
+    free(c);
+}
+
+static int add_condition(struct mount *m, uint64_t ino, struct slice key, int64_t revision)
+{
+    struct condition *c;
+
+    if (m->n_conditions >= EXPECT_MAX)
+        return -ENOSPC;
+    c = malloc(sizeof(*c) + key.len);
+    if (c == NULL)
+        return -ENOMEM;
+    *c = (struct condition){
+        .next = m->conditions, .number = ++m->last_condition, .revision = revision, .ino = ino, .key_bytes = key.len};
+    memcpy(c->key, key.data, key.len);
+    m->conditions = c;
+    m->n_conditions++;
+    return 0;
+}
+
+int condition_set(struct mount *m, const struct inode *i, int64_t revision)
+{
+    struct condition *former;
+    struct name_place p;
+    int rc = 0;
+
+    name_place_init(&p);
+    if (revision != 0)
+        rc = view_place(m, i, &p);
+    if (rc == 0 && revision != 0 && p.kind != NAME_NODE)
+        rc = -EOPNOTSUPP;
+    while (rc == 0 && (former = condition_of(m, i)) != NULL)
+        condition_end(m, former);
+    if (rc == 0 && revision != 0)
+        rc = add_condition(m, i->ino, bytes_slice(&p.key), revision);
+    name_place_fini(&p);
+    return rc;
+}
+
+void condition_reported(struct mount *m, struct condition *c, bool by_path)
+{
+    if (c == NULL || !c->failed)
+        return;
+    if (by_path && !c->repeated)
+        c->repeated = true;
+    else
+        condition_end(m, c);
+}
+
+void condition_fini(struct mount *m)
+{
+    while (m->conditions != NULL)
+        condition_end(m, m->conditions);
+}

@@ -1,0 +1,37 @@
+/* fence.h - which processes hold locks, so that their changes end with their locks (docs/decisions/010).
+ *
+ * Process: the mount's front end.
+ * Thread:  its loop.
+ * Errors:  none. Without memory for the record of a lock the program stops, because the lock would protect nothing.
+ * Memory:  one record for each owner of locks on each file, from the grant until the unlock or the close.
+ * Units:   a fence is the id of a lease; 0 is no fence.
+ *
+ * A change by a process that holds a lock carries the lease under which the lock was granted. The cluster refuses the change if
+ * that lease has ended. The record of a lock outlives its lease, so the process stays fenced until it gives up the lock. */
+#ifndef FS_FENCE_H
+#define FS_FENCE_H
+
+#include "fs/mount.h"
+
+/* Records that the lock was granted to the thread. via is the handle through which it was requested. */
+void fence_granted(struct mount *m, const struct lock_op *op, pid_t thread, const void *via);
+/* Removes the range of op from the locks of its owner. Returns true if the loss of those locks has discarded written content. */
+bool fence_unlocked(struct mount *m, const struct lock_op *op);
+/* Removes the locks that were requested through the handle. */
+void fence_closed(struct mount *m, const void *via);
+void fence_fini(struct mount *m);
+
+/* Returns the process of a thread. Threads of other PID name spaces all belong to process 0. */
+pid_t fence_process(struct mount *m, pid_t thread);
+/* Returns the fence for a change by the caller of the request. A lease that has ended has priority. */
+int64_t fence_of_caller(struct mount *m, fuse_req_t req);
+/* Returns the fence for changes of the file, which is set while any process on this mount holds a lock on it. */
+int64_t fence_of_file(const struct mount *m, const struct inode *i);
+/* Returns whether the mount knows that the lease has ended. */
+bool fence_is_lost(const struct mount *m, int64_t fence);
+/* Returns whether the owner of op has lost its locks on that file. */
+bool fence_has_lost(const struct mount *m, const struct lock_op *op);
+/* Notes for fence_unlocked() that content of the file was discarded, which that thread had written. */
+void fence_discarded(struct mount *m, const struct inode *i, pid_t thread);
+
+#endif
