@@ -87,6 +87,7 @@ void nodes_detach(struct mount *m, struct inode *i)
     struct slice content;
     struct arena arena;
     struct view v;
+    int rc;
 
     if (i->parent == NULL)
         return;
@@ -95,7 +96,8 @@ void nodes_detach(struct mount *m, struct inode *i)
     name_place_init(&p);
     if (i->fresh && i->buffer != NULL)
         view_stat(m, i, &i->last);
-    if (find_before(m, r, i, &p, &v) == 0 && v.seen.type == i->type) {
+    rc = find_before(m, r, i, &p, &v);
+    if (rc == 0 && v.seen.type == i->type) {
         if (i->last.st_mode == 0 || v.seen.implicit || v.seen.ino == i->ino) { /* else it was another's place then */
             view_add_written(i, &v);
             view_fill(m, &v, &i->last);
