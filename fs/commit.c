@@ -189,6 +189,17 @@ static void discard_fenced(struct mount *m, struct inode *i)
     cached_pages_end(m, i, NULL);
 }
 
+void commit_discard_unlocked(struct mount *m, struct inode *i, int error)
+{
+    const struct buffer *b = i->buffer;
+
+    if (b == NULL || i->committing || b->doubt.number.sequence != 0 || buffer_fence_lease(b) == 0 || inode_is_dead(&m->inodes, i))
+        return;
+    log_loss(m, i, error);
+    discard(m, i, error);
+    cached_pages_end(m, i, NULL);
+}
+
 void commit_discard_fenced(struct mount *m)
 {
     struct inode **nodes = malloc(m->inodes.count * sizeof(struct inode *));
@@ -625,12 +636,22 @@ static void commit_done(struct waiting *c, int error)
         ended(c, error);
 }
 
+/* If a compaction has taken the row of a new file, the mount has not seen what happened to its name afterwards. */
+static void detach_if_replaced(struct mount *m, struct inode *i)
+{
+    struct view v;
+
+    if (!inode_is_dead(&m->inodes, i) && view_name(m, i->parent, i->name, &v) == 0 && v.seen.node != i)
+        nodes_detach(m, i);
+}
+
 static void succeeded(struct waiting *c)
 {
     struct mount *m = c->m;
     struct inode *i = c->node;
     struct buffer *b = i->buffer;
     struct condition *condition = condition_numbered(m, c->commit.condition);
+    const bool was_fresh = i->fresh;
 
     i->own_rev = c->revision;
     i->fresh = false;
@@ -639,6 +660,8 @@ static void succeeded(struct waiting *c)
     refusal_clear(m, i);
     if (c->cmd.kind != COMMAND_PUT && c->result_ino != 0 && !inode_is_dead(&m->inodes, i))
         inode_renumber(&m->inodes, i, c->result_ino);
+    if (was_fresh && c->cmd.kind != COMMAND_PUT && c->revision <= m->revision)
+        detach_if_replaced(m, i);
     if (b != NULL && b->changes == c->changes) {
         commit_drop_buffer(i);
     } else if (b != NULL) { /* more was written meanwhile */
@@ -772,11 +795,38 @@ void commit_rest(struct mount *m, struct inode *i)
 
 /* ---- what has been dirty for long ---- */
 
+/* The name by which the file was written is gone, and no request has looked for its other names yet. */
+static bool may_have_heir(const struct inode *i)
+{
+    return i->buffer != NULL && i->buffer->dirty && i->parent == NULL && !i->heirless && !i->committing;
+}
+
+static void find_heir(struct mount *m, struct inode *i)
+{
+    inode_hold(i);
+    heir_of(m, i);
+    inode_release(&m->inodes, i);
+}
+
+/* Each search can change the table, so the scan begins again after it. */
+static void find_heirs(struct mount *m)
+{
+    for (size_t s = 0; s < m->inodes.size;) {
+        struct inode *i = m->inodes.by_id[s];
+
+        while (i != NULL && !may_have_heir(i))
+            i = i->id_next;
+        if (i != NULL)
+            find_heir(m, i);
+        s = i != NULL ? 0 : s + 1;
+    }
+}
+
 bool commit_any(const struct mount *m)
 {
     for (size_t s = 0; s < m->inodes.size; s++)
         for (const struct inode *i = m->inodes.by_id[s]; i != NULL; i = i->id_next)
-            if (i->committing ||
+            if (i->committing || may_have_heir(i) ||
                 (i->buffer != NULL && i->buffer->dirty && !i->buffer->unwanted && !inode_is_dead(&m->inodes, i)))
                 return true;
     return false;
@@ -801,6 +851,10 @@ static void sweep_appended(struct mount *m, uint64_t now_ms)
         struct inode *i = LIST_ITEM(round.next, struct inode, appending);
 
         list_remove(&i->appending);
+        if (may_have_heir(i)) {
+            find_heir(m, i); /* The heir takes its place in the list. */
+            continue;
+        }
         if ((!i->buffer->append_only && i->buffer->appended == 0) || inode_is_dead(&m->inodes, i))
             continue; /* whole, when it is closed */
         list_push_back(&m->appending, &i->appending);
@@ -825,6 +879,7 @@ void commit_sweep(struct mount *m)
     if (now_ms < m->next_sweep_ms && !m->stopping)
         return;
     m->next_sweep_ms = now_ms + SWEEP_MS;
+    find_heirs(m);
     for (size_t s = 0; s < m->inodes.size; s++) {
         for (struct inode *i = m->inodes.by_id[s]; i != NULL; i = i->id_next) {
             const struct buffer *b = i->buffer;

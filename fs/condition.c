@@ -3,13 +3,36 @@
 #include <errno.h>
 #include <stdlib.h>
 
+/* Returns 0 for a root, which cannot be renamed, and if the store cannot be read. */
+static uint64_t directory_of(const struct mount *m, struct slice key)
+{
+    uint64_t ino;
+
+    return store_parent_ino(m->read, key, &ino) == 0 ? ino : 0;
+}
+
+static struct slice last_component(struct slice key)
+{
+    size_t start = key.len;
+
+    while (start > 0 && key.data[start - 1] != '/')
+        start--;
+    return slice_make(key.data + start, key.len - start);
+}
+
+/* The same name in the same directory counts as the same key, because the directory may have been renamed. */
 struct condition *condition_of_key(const struct mount *m, struct slice key)
 {
-    struct condition *c = m->conditions;
+    const uint64_t dir_ino = m->conditions != NULL ? directory_of(m, key) : 0;
 
-    while (c != NULL && !slice_equal(slice_make(c->key, c->key_bytes), key))
-        c = c->next;
-    return c;
+    for (struct condition *c = m->conditions; c != NULL; c = c->next) {
+        const struct slice its_key = slice_make(c->key, c->key_bytes);
+
+        if (slice_equal(its_key, key) ||
+            (dir_ino != 0 && dir_ino == c->dir_ino && slice_equal(last_component(its_key), last_component(key))))
+            return c;
+    }
+    return NULL;
 }
 
 struct condition *condition_of(const struct mount *m, const struct inode *i)
@@ -59,6 +82,7 @@ static int add_condition(struct mount *m, uint64_t ino, struct slice key, int64_
         return -ENOMEM;
     *c = (struct condition){
         .next = m->conditions, .number = ++m->last_condition, .revision = revision, .ino = ino, .key_bytes = key.len};
+    c->dir_ino = directory_of(m, key);
     memcpy(c->key, key.data, key.len);
     m->conditions = c;
     m->n_conditions++;

@@ -19,6 +19,7 @@ struct condition {
     uint64_t number; /* A commit remembers its condition by this, because the condition can be replaced meanwhile. */
     int64_t revision;
     uint64_t ino;
+    uint64_t dir_ino; /* of the directory that the key was in */
     bool failed;   /* The cluster has refused a commit for this condition, or the file is gone. */
     bool repeated; /* One attempt of a system call has failed, and the kernel is about to repeat the call. */
     size_t key_bytes;

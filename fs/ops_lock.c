@@ -257,7 +257,8 @@ static void unlock_done(struct waiting *w, int error)
         wait_propose_later(w);
         return;
     }
-    if (error == 0 && (op->all || op->kind == LOCK_FLOCK || (op->start == 0 && op->end == UINT64_MAX)))
+    /* A release that has failed here is not repeated, because the session or the mount ends. */
+    if (op->all || (error == 0 && (op->kind == LOCK_FLOCK || (op->start == 0 && op->end == UINT64_MAX))))
         locks_unmark(m, inode_heir(w->node), op->owner, op->kind, w->lock.last);
     if (error == 0 && !op->all && fence_unlocked(m, op) && w->lock.commit_error == 0)
         w->lock.commit_error = EIO;
@@ -281,6 +282,8 @@ static void unlock_go(struct waiting *w, int error)
     }
     if (w->lock.commit_error == 0)
         w->lock.commit_error = w->req != NULL ? refusal_for_commit(m, inode_heir(w->node), NULL, error, true) : error;
+    if (error != 0 && w->cmd.lock.all)
+        commit_discard_unlocked(m, inode_heir(w->node), error);
     behind_first(w, NULL, NULL); /* the lock may be for another file, which was closed */
     if (error == 0 && behind_wait(w, unlock_go))
         return;
@@ -294,6 +297,7 @@ static void unlock_go(struct waiting *w, int error)
     }
     w->cmd.lock.session = m->locks.session;
     w->cmd.lock.lease = m->locks.lease;
+    w->lock.last = m->locks.next_request;
     if (m->locks.state != LOCKS_UP || !locks_marked(inode_heir(w->node), w->cmd.lock.owner, w->cmd.lock.kind)) {
         w->status = STATUS_OK;
         unlock_done(w, 0);
@@ -301,7 +305,6 @@ static void unlock_go(struct waiting *w, int error)
     }
     w->cmd.kind = COMMAND_FILE_UNLOCK;
     w->then = unlock_done;
-    w->lock.last = m->locks.next_request;
     w->deadline_ms = client_now_ms() + m->opt.timeout_ms;
     wait_propose(w);
 }

@@ -311,6 +311,8 @@ static void go_on(struct waiting *w, int error)
 void wait_end(struct waiting *w, int error)
 {
     w->abandoned = w->state == WAIT_ANSWER;
+    w->m->n_drains -= w->drains;
+    w->drains = false;
     w->ticket = 0;
     go_on(w, error);
 }
