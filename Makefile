@@ -68,6 +68,7 @@ help:
 	@echo 'make unit       unit and property tests        make asan   the same under ASan and UBSan'
 	@echo 'make tsan       those with threads, under TSan'
 	@echo 'make sim        simulation (SEED=n replays)    make lint   layers, headers, formatting, spelling'
+	@echo 'make fssim      simulation of the mount (SEED=n replays)'
 	@echo 'make check      ./check --no-install           make soak   the full figures, hours'
 	@echo 'make install    PREFIX=$(PREFIX) DESTDIR=$(DESTDIR)    make uninstall   the same backwards'
 	@echo 'make deb        a package for Debian and Ubuntu     make rpm    one for distributions with rpm'
