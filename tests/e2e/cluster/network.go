@@ -68,6 +68,9 @@ func NewNetwork(t testing.TB, o Options) (*Cluster, *Network) {
 		if inner != nil {
 			words = inner(n, words)
 		}
+		if o.Mount { // ip(8) would hide the mounts in a mount namespace
+			return append([]string{"nsenter", "--net=/var/run/netns/" + w.space(n.Index)}, words...)
+		}
 		return append([]string{"ip", "netns", "exec", w.space(n.Index)}, words...)
 	}
 	c := New(t, o)

@@ -15,6 +15,7 @@ import (
 // longest are the tests that last longest: of those that are compiled, they begin first, so that the others do not wait for one of them at
 // the end.
 var longest = []string{
+	"TestProgramsLoseNothingUnderFaults",
 	"TestClientv3Watches", "TestClientv3Upkeep", "TestClientv3Requests", "TestThousandsOfFilesInOneRevision", "TestLargeSetsAreWhole",
 	"TestChangesInARowAreToldOneByOne", "TestEventsAreThoseOfALocalDisk", "TestPatroniHoldsAndHandsOverLeadership",
 	"TestEventsOfProgramsAreThoseOfALocalDisk", "TestACheckpointAndTheLogMakeTheKeySpaceAgain", "TestNorWhileLeadersAreKilled",
