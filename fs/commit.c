@@ -678,7 +678,7 @@ static void ended(struct waiting *c, int error)
     struct inode *i = c->node;
 
     i->committing = false;
-    if (error == ENOENT && c->commit.condition != 0)
+    if (error == ENOENT && (c->commit.condition != 0 || !i->fresh))
         error = ESTALE;
     if (error == 0) {
         succeeded(c);
