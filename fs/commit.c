@@ -695,7 +695,8 @@ static void ended(struct waiting *c, int error)
     }
     if (i->buffer != NULL && buffer_is_overtaken(i->buffer))
         commit_follow(m, i);
-    drop_if_over(m, i);
+    if (!inode_is_dead(&m->inodes, i)) /* Otherwise the rest goes to another name, or the waiters must learn of its loss. */
+        drop_if_over(m, i);
     commit_ended(m, i, error);
     commit_rest(m, heir_of(m, i));
     wait_free(c);

@@ -409,6 +409,9 @@ static void rename_known(struct tail *t, const struct row *row, bool own, struct
             tail_tell_own(t, dir, name, &back);
     }
     move_node(t, node, dir2, name2, exchange);
+    /* Without events tail_touch() skips a name that has no node. The node that has it now may be of a file that was replaced. */
+    if (m->opt.no_events && node != NULL)
+        tail_note(t, dir2, name2);
     if (node != NULL)
         inode_release(&m->inodes, node);
     if (there != NULL)
