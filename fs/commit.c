@@ -545,6 +545,14 @@ static void settled(struct waiting *c, int error)
     b->doubt = (struct doubt){0};
     b->creating = false;
     buffer_sent(b, is_committed);
+    /* The writer has gone, and its condition was replaced. The content must not be committed under that of a later writer. */
+    if (!is_committed && c->node->n_writers == 0 && b->changes == c->changes && c->commit.condition != 0 &&
+        condition_numbered(c->m, c->commit.condition) == NULL) {
+        log_loss(c->m, c->node, ETIMEDOUT);
+        discard(c->m, c->node, ETIMEDOUT);
+        ended(c, ETIMEDOUT);
+        return;
+    }
     if (is_committed && (c->cmd.kind != COMMAND_FILE_APPEND || b->size == b->base_bytes))
         ended(c, 0);
     else
