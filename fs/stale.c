@@ -1,11 +1,12 @@
-/* Calls that the kernel repeats. A request about a node that has lost its name since the lookup fails with ESTALE. The kernel then
- * resolves the path once more, and tells the user if that attempt fails too. Where many change one name, a second failure would
- * not be rare. So the mount remembers the thread. Its next lookups wait for a barrier, and the file that they find is opened even
- * if it has lost the name by then, because it had the name while the call was under way. The same is true for a later call, if
- * the first one has ended without another request.
+/* Calls that the kernel repeats. A request about a node that has lost its name since the lookup fails with ESTALE. The kernel
+ * then resolves the path once more, and tells the user if that attempt fails too. Where many change one name, a second failure
+ * would not be rare. So the mount remembers the thread. Its next lookups wait for a barrier, and the file that they find is
+ * opened even if it has lost the name by then, because it had the name while the call was under way. The same is true for a
+ * later call, if the first one has ended without another request.
  *
  * All threads of other PID name spaces have the id 0. A record for them applies to one name, and to all of them. */
 #include "fs/mount.h"
+#include "fs/named.h"
 
 static uint64_t hash_of(struct slice name)
 {
@@ -93,7 +94,8 @@ void stale_looked_up(struct mount *m, fuse_req_t req, struct slice name, const s
             s = &m->stale[k];
     if (s == NULL)
         return;
-    s->found = found != NULL ? found->id : 0;
+    /* If the kernel may keep a former name of the node, a later request about the node can have come by that name. */
+    s->found = found != NULL && !named_in_doubt(found) ? found->id : 0;
     s->at_ms = client_now_ms();
 }
 
@@ -108,8 +110,8 @@ bool stale_has_found(struct mount *m, fuse_req_t req, const struct inode *node)
 
 /* When the kernel comes with the same dead node again, that is what its caller holds, and no name led to it.
  *
- * A record of threads without an id counts only for a short time, since it may be another thread's. It relies on a lookup for each
- * open(), which the kernel does not make where it keeps names. */
+ * A record of threads without an id counts only for a short time, since it may be another thread's. It relies on a lookup for
+ * each open(), which the kernel does not make where it keeps names. */
 bool stale_opened_again(struct mount *m, fuse_req_t req, const struct inode *node, bool *ret_confirmed)
 {
     const pid_t tid = fuse_req_ctx(req)->pid;
