@@ -307,27 +307,32 @@ func TestContentThatDoesNotFitIsReplacedInTime(t *testing.T) {
 }
 
 // The error of a commit that nobody waited for is told by the next call on the file, once.
-func TestErrorsAreToldAtTheNextClose(t *testing.T) {
+func TestErrorsAreToldAtTheNextCall(t *testing.T) {
 	c, beside := threeBeside(t, "commit=fsync", "--quota-backend-bytes", fmt.Sprint(16<<20), "--auto-compaction-retention=0")
-	r := rand.NewChaCha8([32]byte{1})
-	path, content := beside(c.Nodes[0])+"/f", make([]byte, 500000)
-	var err error
-	for end := time.Now().Add(cluster.Bound); err == nil && time.Now().Before(end); { // what is written quickly is committed once
-		r.Read(content)
-		err = os.WriteFile(path, content, 0o644)
+	path, content := beside(c.Nodes[0])+"/f", make([]byte, 7<<20)
+	shell(t, beside(c.Nodes[0]), "head -c 7000000 /dev/urandom > one; head -c 7000000 /dev/urandom > two; echo old > f; sync one two f")
+	refuse := func() {
+		if err := os.WriteFile(path, content, 0o644); err != nil {
+			t.Fatal(err)
+		}
+		cluster.Until(t, "the content is refused", func() (bool, string) {
+			st, err := os.Stat(path)
+			return err == nil && st.Size() == 4, fmt.Sprint(err)
+		})
 	}
-	if !errors.Is(err, syscall.ENOSPC) || !strings.HasPrefix(err.Error(), "close ") {
+	refuse()
+	if err := os.WriteFile(path, content, 0o644); !errors.Is(err, syscall.ENOSPC) {
 		t.Fatalf("the quota is full, and users are told %v", err)
 	}
+	refuse()
 	f, err := os.Open(path)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	cluster.Until(t, "the error of the last write is told", func() (bool, string) {
-		err := f.Sync()
-		return errors.Is(err, syscall.ENOSPC), fmt.Sprint(err)
-	})
+	if err := f.Sync(); !errors.Is(err, syscall.ENOSPC) {
+		t.Errorf("fsync: %v", err)
+	}
 	if err := f.Sync(); err != nil {
 		t.Errorf("told again: %v", err)
 	}

@@ -66,6 +66,11 @@ func carry(from, to net.Conn, before func(frameType byte)) {
 	}
 }
 
+// keptOpen stays open when the mount ends, so that the node works on all commands that the mount has sent.
+type keptOpen struct{ net.Conn }
+
+func (keptOpen) Close() error { return nil }
+
 // gates can hold back the proposals and barriers of a mount, the results of proposals, and all that the node sends to it.
 type gates struct {
 	proposals, barriers, results, answers gate
@@ -93,7 +98,7 @@ func mountBehindGates(t *testing.T, n *cluster.Node, options string) (dir string
 		}
 		go func() {
 			defer line.ended.Store(true)
-			carry(front, node, func(frameType byte) {
+			carry(front, keptOpen{node}, func(frameType byte) {
 				if frameType == proposeFrame || frameType == barrierFrame {
 					line.questions.Add(1)
 				}

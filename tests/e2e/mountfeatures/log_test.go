@@ -2,7 +2,6 @@ package mountfeatures
 
 import (
 	"fmt"
-	"os"
 	"syscall"
 	"testing"
 
@@ -141,6 +140,7 @@ func TestAStoppedMountSendsNoAppendTwice(t *testing.T) {
 	cluster.Until(t, "the mount has ended", func() (bool, string) { return !cluster.Alive(front), "" })
 	holdBack()
 	cluster.Until(t, "the node has all commands", func() (bool, string) { return line.ended.Load(), "" })
-	must(t, os.WriteFile(n.Mount+"/later", nil, 0o644))
+	expect(t, n.Mount, "grep -m 1 once log", "once\n")
+	appendSynced(t, n.Mount+"/later", "later\n")
 	hasContent(t, n.Mount+"/log", "first\nonce\n")
 }
