@@ -426,6 +426,26 @@ static void a_name_is_changed_only_in_the_directory_that_was_meant(void **state)
     fixture_end(f);
 }
 
+static void a_rename_can_expect_the_revision_of_its_source(void **state)
+{
+    struct file_op op = {.path = S("/f"), .path2 = S("/g"), .value = S("new"), .flags = FILE_WITH_VALUE | FILE_EXPECT_REV};
+    struct fixture fixture, *f = &fixture;
+    int64_t revision;
+
+    fixture_begin(f);
+    fixture_apply(f, (struct command){.kind = COMMAND_CLUSTER_VERSION, .cluster_version.version = VERSION_0_4});
+    assert_int_equal(STATUS_OK, file(f, COMMAND_FILE_RENAME, op).status);
+    revision = write_file(f, "/f", "theirs").revision;
+    op.path2 = S("/h");
+    assert_int_equal(STATUS_STALE, file(f, COMMAND_FILE_RENAME, op).status);
+    op.expect_rev = revision - 1;
+    assert_int_equal(STATUS_STALE, file(f, COMMAND_FILE_RENAME, op).status);
+    op.expect_rev = revision;
+    assert_int_equal(STATUS_OK, file(f, COMMAND_FILE_RENAME, op).status);
+    assert_int_equal(STATUS_STALE, file(f, COMMAND_FILE_RENAME, op).status);
+    fixture_end(f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -438,6 +458,7 @@ int main(void)
         cmocka_unit_test(rename_moves_a_directory),
         cmocka_unit_test(exchange_changes_each_key_once),
         cmocka_unit_test(a_name_is_changed_only_in_the_directory_that_was_meant),
+        cmocka_unit_test(a_rename_can_expect_the_revision_of_its_source),
         cmocka_unit_test(too_much_to_move_is_refused),
     };
 
