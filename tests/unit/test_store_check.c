@@ -136,11 +136,11 @@ static void remove_log_row(struct raw *raw, int64_t main_rev, uint16_t piece)
     assert_int_equal(0, mdb_del(raw->txn, raw->snap.store->log, &key, NULL));
 }
 
-enum damage {
+enum harm {
     A_BYTE_OF_A_ROW, A_ROW_OF_A_HISTORY, A_PIECE, A_KEYS_ROW, ITS_VALUE, A_KEY, A_LEASE_KEY, A_LAYER_ROW, A_TOMBSTONE, DAMAGES
 };
 
-static void damage_one(struct fixture *f, enum damage what)
+static void damage_one(struct fixture *f, enum harm what)
 {
     struct raw raw = raw_begin(f);
     uint8_t log_key[LOG_KEY_BYTES], layer_key[16];
@@ -203,7 +203,7 @@ static void damage_one(struct fixture *f, enum damage what)
 
 static void each_damage_is_found(void **state)
 {
-    for (enum damage d = 0; d < DAMAGES; d++) {
+    for (enum harm d = 0; d < DAMAGES; d++) {
         struct fixture f;
 
         fill(&f);
