@@ -189,11 +189,9 @@ static void discard_fenced(struct mount *m, struct inode *i)
     cached_pages_end(m, i, NULL);
 }
 
-void commit_discard_unlocked(struct mount *m, struct inode *i, int error)
+void commit_discard(struct mount *m, struct inode *i, int error)
 {
-    const struct buffer *b = i->buffer;
-
-    if (b == NULL || i->committing || b->doubt.number.sequence != 0 || buffer_fence_lease(b) == 0 || inode_is_dead(&m->inodes, i))
+    if (i->buffer == NULL || i->committing || i->fresh || inode_is_dead(&m->inodes, i))
         return;
     log_loss(m, i, error);
     discard(m, i, error);
@@ -542,6 +540,8 @@ static void settled(struct waiting *c, int error)
         ended(c, error);
         return;
     }
+    if (c->node->unsettled.session == b->doubt.number.session)
+        c->node->unsettled = (struct client_number){0};
     b->doubt = (struct doubt){0};
     b->creating = false;
     buffer_sent(b, is_committed);
@@ -616,6 +616,8 @@ static void commit_done(struct waiting *c, int error)
     if (c->row_seen || c->took_revision)
         error = 0; /* The wait has ended early, but the command has taken effect and must not be sent again. */
     if (b != NULL && is_in_doubt(c, error)) {
+        if (c->fence != 0)
+            c->node->unsettled = c->doubt;
         b->doubt = (struct doubt){.number = c->doubt, .changes = c->changes, .condition = c->commit.condition,
                                   .cmd = {.kind = c->cmd.kind, .file = {.flags = c->cmd.file.flags, .attrs = c->cmd.file.attrs}}};
         ended(c, error);

@@ -365,6 +365,7 @@ struct waiting {
     } read;
     struct { /* ops_lock.c */
         bool granted, queued, signalled;
+        bool releasing; /* It has marked the locks of its owner as being released. */
         bool converts; /* the owner may have another lock already */
         uint64_t token;
         int thread;
@@ -427,9 +428,8 @@ void commit_drop_buffer(struct inode *i);
 int commit_follow(struct mount *m, struct inode *i);
 /* The lock session has ended: discards what was written under its locks. */
 void commit_discard_fenced(struct mount *m);
-/* A close() releases locks although the commit has failed. Discards what was written under them, since another attempt would
- * change the file under the lock of the next holder. */
-void commit_discard_unlocked(struct mount *m, struct inode *i, int error);
+/* The commit has failed, and a later attempt would do harm. Discards the content; its writers get the error. */
+void commit_discard(struct mount *m, struct inode *i, int error);
 /* A writer, a commit, or what stood for one has ended. If it was the last: what is left is committed, or dropped if that
  * can no longer be. So a buffer is there only while somebody writes to the node or a proposal holds it, and an inode that the
  * kernel forgets has none. The caller holds i. */

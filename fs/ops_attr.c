@@ -226,7 +226,7 @@ static void truncated(struct waiting *w, int error)
     struct inode *i = heir_of(w->m, w->node);
     struct handle *h = (struct handle *)(uintptr_t)w->fi.fh;
 
-    reply_attr(w, h != NULL ? refusal_for_commit(w->m, i, h, error, false) : refusal_for_truncation(w->m, i, error));
+    reply_attr(w, refusal_for_truncation(w->m, i, h, error));
 }
 
 static void commit_truncation(struct mount *m, fuse_req_t req, struct inode *i, const struct fuse_file_info *fi)

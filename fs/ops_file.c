@@ -191,7 +191,7 @@ static bool truncates_alone(const struct waiting *w, const struct inode *i)
 static void truncated_alone(struct waiting *w, int error)
 {
     w->then = w->open.go;
-    w->then(w, refusal_for_truncation(w->m, heir_of(w->m, w->node), error));
+    w->then(w, refusal_for_truncation(w->m, heir_of(w->m, w->node), NULL, error));
 }
 
 static void truncate_alone(struct waiting *w, struct inode *i, wait_then then)

@@ -242,6 +242,14 @@ static void ask_again(struct mount *m, const struct lock_op *op)
     wait_go_on_all(&round, 0);
 }
 
+/* The release goes on without its caller. */
+static void answer_early(struct waiting *w)
+{
+    if (w->req != NULL)
+        fuse_reply_err(w->req, w->lock.commit_error != 0 ? w->lock.commit_error : ENOLCK);
+    w->req = NULL;
+}
+
 static void unlock_done(struct waiting *w, int error)
 {
     struct lock_op *op = &w->cmd.lock;
@@ -251,9 +259,7 @@ static void unlock_done(struct waiting *w, int error)
         error = 0; /* then it is unlocked already */
     if (error != 0 && op->all && m->locks.state == LOCKS_UP && m->locks.session == op->session && !m->stopping) {
         /* Nobody else will release them: until it is done, or the session is over. */
-        if (w->req != NULL)
-            fuse_reply_err(w->req, w->lock.commit_error != 0 ? w->lock.commit_error : ENOLCK);
-        w->req = NULL;
+        answer_early(w);
         wait_propose_later(w);
         return;
     }
@@ -270,6 +276,27 @@ static void unlock_done(struct waiting *w, int error)
     locks_follow(m);
 }
 
+/* A commit whose answer did not come in time must not take effect under the next holder's lock. So the unlock is sent only
+ * when the cluster has said what became of that commit. After an error, unlock_done() asks again or gives up. */
+static void doubt_settled(struct waiting *w, int error)
+{
+    struct inode *i = inode_heir(w->node);
+
+    if (error != 0 && w->doubt.sequence != 0) {
+        unlock_done(w, error);
+        return;
+    }
+    if (i->unsettled.session == w->settles.session)
+        i->unsettled = (struct client_number){0};
+    w->settles = (struct client_number){0};
+    unlock_go(w, 0);
+}
+
+static bool has_fenced_content(const struct inode *i)
+{
+    return i->buffer != NULL && buffer_fence_lease(i->buffer) != 0;
+}
+
 /* Behind the commit of what was written under the lock. w->lock.commit_error: what the caller is told, of that. */
 static void unlock_go(struct waiting *w, int error)
 {
@@ -282,18 +309,19 @@ static void unlock_go(struct waiting *w, int error)
     }
     if (w->lock.commit_error == 0)
         w->lock.commit_error = w->req != NULL ? refusal_for_commit(m, inode_heir(w->node), NULL, error, true) : error;
-    if (error != 0 && w->cmd.lock.all)
-        commit_discard_unlocked(m, inode_heir(w->node), error);
+    if (error != 0 && w->cmd.lock.all && has_fenced_content(inode_heir(w->node)))
+        commit_discard(m, inode_heir(w->node), error); /* Another attempt would change the file under the next holder's lock. */
     behind_first(w, NULL, NULL); /* the lock may be for another file, which was closed */
     if (error == 0 && behind_wait(w, unlock_go))
         return;
     if (w->lock.commit_error == 0)
         w->lock.commit_error = refusal_for_order(w, NULL);
-    if (w->cmd.lock.all && w->req != NULL) {
+    if (w->cmd.lock.all && w->req != NULL && !w->lock.releasing) {
         w->then = w->again = release_again;
         if (!locks_owner_is_new(w))
             return;
         locks_releasing(inode_heir(w->node), w->cmd.lock.owner, w->cmd.lock.kind);
+        w->lock.releasing = true;
     }
     w->cmd.lock.session = m->locks.session;
     w->cmd.lock.lease = m->locks.lease;
@@ -304,8 +332,17 @@ static void unlock_go(struct waiting *w, int error)
         return;
     }
     w->cmd.kind = COMMAND_FILE_UNLOCK;
-    w->then = unlock_done;
     w->deadline_ms = client_now_ms() + m->opt.timeout_ms;
+    w->settles = inode_heir(w->node)->unsettled;
+    w->then = w->settles.sequence != 0 ? doubt_settled : unlock_done;
+    if (w->cmd.lock.all && w->lock.commit_error != 0 && has_fenced_content(inode_heir(w->node)) &&
+        inode_heir(w->node)->committing) { /* The caller has stopped waiting for a commit that is still under way. */
+        answer_early(w);
+        w->settles = (struct client_number){0};
+        w->then = unlock_go;
+        commit_busy(w, inode_heir(w->node), unlock_go);
+        return;
+    }
     wait_propose(w);
 }
 

@@ -179,9 +179,11 @@ int refusal_for_commit(struct mount *m, struct inode *i, struct handle *h, int e
     return error;
 }
 
-int refusal_for_truncation(struct mount *m, struct inode *i, int error)
+int refusal_for_truncation(struct mount *m, struct inode *i, struct handle *h, int error)
 {
-    return report(m, i, error != 0 ? error : pending_error(i, NULL, true), true);
+    if (error != 0) /* A later attempt would remove the lines that other nodes append until then. */
+        commit_discard(m, i, error);
+    return report(m, i, error != 0 ? error : pending_error(i, h, h == NULL), h == NULL);
 }
 
 int refusal_for_move(struct mount *m, struct inode *i)

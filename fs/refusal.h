@@ -51,8 +51,8 @@ void refusal_fini(struct mount *m);
 int refusal_for_write(struct mount *m, struct inode *i, struct handle *h);
 /* For close(), fsync() or an unlock, after a commit that has ended with the given error or 0. h can be NULL. */
 int refusal_for_commit(struct mount *m, struct inode *i, struct handle *h, int error, bool syncs);
-/* For a truncation by a path, after its commit. */
-int refusal_for_truncation(struct mount *m, struct inode *i, int error);
+/* For a truncation that has waited for its commit. If that has failed, the content is discarded. h is NULL for a path. */
+int refusal_for_truncation(struct mount *m, struct inode *i, struct handle *h, int error);
 /* For a rename or a link of the file. */
 int refusal_for_move(struct mount *m, struct inode *i);
 /* For a call that must not take effect without the files that were closed before it. The inode in but is the one that the call

@@ -40,14 +40,14 @@ static bool has_lock(const struct transaction *t)
     return search.found;
 }
 
-/* After a failed call, the journal may be committed after the unlock. So may the database, if a commit had no answer. */
+/* After a failed call, the journal may be committed after the unlock. So may the database, if the mount has stopped. */
 static bool may_come_late(const struct transaction *t, const struct change *change)
 {
     const struct machine *machine = t->process->machine;
     const struct slice path = change->command->file.path;
 
     return t->failed && machine->sessions_lost == t->sessions_lost &&
-           (memmem(path.data, path.len, "journal", 7) != NULL || (machine->troubles & (TROUBLE_UNREACHABLE | TROUBLE_STOPPED)) != 0);
+           (memmem(path.data, path.len, "journal", 7) != NULL || (machine->troubles & TROUBLE_STOPPED) != 0);
 }
 
 static void changed(const struct change *change)

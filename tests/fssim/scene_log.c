@@ -158,8 +158,8 @@ static void cut(struct process *p)
     rc = sys_truncate(p, "log", 0);
     for (unsigned n = 0; n < model.n_lines; n++)
         model.lines[n].cuttable = may_be_cut(&model.lines[n]);
-    /* A truncation of a file that is being written stays in the buffer if its commit fails, and may be committed later. */
-    model.open_truncations -= rc == 0 || rc == -ENOENT;
+    /* A truncation whose outcome is unknown may still take effect. */
+    model.open_truncations -= rc != -ETIMEDOUT && rc != -ENOTCONN;
     if (rc == 0)
         met(MET_logs_truncated);
 }
