@@ -455,10 +455,10 @@ static void leave_lane(struct client *c, struct request *r, uint16_t status)
 {
     struct lane *l;
 
-    if (r->state == STATE_DOOMED || r->lane < 0 || r->attempts == 0)
+    if (r->state == STATE_DOOMED || r->lane < 0 || (r->attempts == 0 && r->settles.sequence == 0))
         return;
     l = &c->lanes[r->lane];
-    if (is_counted(status))
+    if (is_counted(status) && r->settles.sequence == 0) /* Two lanes can settle one number, and must not share its session. */
         l->sequence++;
     else
         lane_renew(c, l); /* in doubt the session is given up */
