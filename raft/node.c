@@ -327,7 +327,7 @@ int node_receive(struct node *n, uint64_t from, uint8_t type, struct slice paylo
         rc = donor_receive(n, from, payload);
         break;
     case PEER_CHECKPOINT_MADE: /* a late answer to this member's previous process */
-        rc = 0;
+        rc = peer_checkpoint_made_decode(payload, &(struct peer_checkpoint_made){0});
         break;
     case PEER_COMMIT:
         rc = commit_receive(n, from, payload);
