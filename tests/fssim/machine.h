@@ -52,7 +52,7 @@ void machine_check(struct machine *machine);
 /* Waits until the mount has finished its work after all programs have ended, and fails if it does not. */
 void machine_check_idle(const struct machine *machine);
 
-/* helper.c: the process that repeats remote changes for inotify. */
+/* echo.c: the process that repeats remote changes for inotify. */
 void helper_start(struct machine *machine);
 bool helper_is_readable(const struct helper *h);
 
