@@ -102,6 +102,14 @@ int ctl_rollback(struct ctl *c)
 
 /* ---- atomically ---- */
 
+/* The top directory gets its mode and its ACLs too, so that new files inherit its default ACL and a change of it is noticed. */
+static int write_copy(struct tree *from, const char *dir)
+{
+    if (mkdir(dir, 0700) < 0)
+        return ctl_fail("cannot create %s: %s", dir, strerror(errno));
+    return local_write(from, dir, 0, NULL, NULL) < 0 ? -1 : local_protect_dir(from, &from->items[0], dir, 0, 0777);
+}
+
 /* 0: done, or nothing to do; 1: others were faster, and may be told. */
 static int try_command(struct ctl *c, struct slice root, const char *dir, bool last)
 {
@@ -115,7 +123,7 @@ static int try_command(struct ctl *c, struct slice root, const char *dir, bool l
     if (rc == 0 && (from.n == 0 || from.items[0].type != S_IFDIR))
         rc = ctl_fail("%s is not a directory in the cluster", c->opts->args[0]);
     if (rc == 0)
-        rc = local_write(&from, dir, 0, NULL, NULL);
+        rc = write_copy(&from, dir);
     tree_rest(&from);
     if (rc == 0) {
         status = local_run(dir, c->opts->args + 1);
@@ -124,6 +132,7 @@ static int try_command(struct ctl *c, struct slice root, const char *dir, bool l
     }
     if (rc == 0)
         rc = tree_load_local(dir, &to);
+    to.is_copy = true;
     if (rc == 0)
         rc = changes_find(&from, &to, true, &s);
     if (rc == 0 && s.n != 0)
@@ -147,7 +156,7 @@ int ctl_atomically(struct ctl *c)
 {
     int64_t tries = c->opts->tries != 0 ? c->opts->tries : TRIES;
     struct slice root;
-    char dir[512];
+    char dir[512], copy[520];
     int rc = 1;
 
     if (tree_root_of(c->opts->args[0], &root) < 0)
@@ -155,7 +164,8 @@ int ctl_atomically(struct ctl *c)
     for (int64_t i = 1; rc == 1 && i <= tries; i++) {
         if (local_make_temporary(dir, sizeof(dir)) < 0)
             return -1;
-        rc = try_command(c, root, dir, i == tries);
+        snprintf(copy, sizeof(copy), "%s/copy", dir); /* The directory above it keeps other users out. */
+        rc = try_command(c, root, copy, i == tries);
         local_remove(dir);
     }
     return rc == 0 ? 0 : -1;

@@ -95,7 +95,7 @@ static int compare_item(struct changes *s, const struct tree_item *to, struct ar
         return ctl_fail("%.*s is a %s in the cluster, but not in %s: %s", (int)to->path.len, (const char *)to->path.data,
                         from->type == S_IFDIR ? "directory" : "file", s->to->dir != NULL ? s->to->dir : "that revision",
                         to->path.len != 0 ? "use --prune to replace it" : "remove it first");
-    if (same && to->type == S_IFDIR && to->path.len == 0 && s->to->dir != NULL)
+    if (same && to->type == S_IFDIR && to->path.len == 0 && s->to->dir != NULL && !s->to->is_copy)
         return 0; /* a local directory gives only its content to one that exists */
     if (same && to->type != S_IFDIR && same_content(s, from, to, arena, &same) < 0)
         return -1;

@@ -320,13 +320,14 @@ struct kept {
     bool (*keep)(void *ctx, const struct tree_item *item);
     void *ctx;
     bool terminal;
+    struct slice root;
 };
 
 /* diff(1) prints a line end in a name as it is, for instance in "Binary files ... differ". On a terminal such a file is compared
  * by itself, under a label. */
 static bool needs_label(const struct kept *k, const struct tree_item *item)
 {
-    return k->terminal && !text_is_shown(item->path);
+    return k->terminal && (!text_is_shown(k->root) || !text_is_shown(item->path));
 }
 
 static bool is_kept_file(void *ctx, const struct tree_item *item)
@@ -435,7 +436,7 @@ static int show_all_labelled(struct tree *a, struct tree *b, const struct kept *
 
 int ctl_show_diff(struct tree *a, struct tree *b, bool (*keep)(void *ctx, const struct tree_item *item), void *ctx)
 {
-    struct kept kept = {keep, ctx, a->ctl->out.terminal};
+    struct kept kept = {keep, ctx, a->ctl->out.terminal, a->root};
     char *const words[] = {"diff", "-ruN", "--no-dereference", "--", "a", "b", NULL};
     char top[512];
     int rc;

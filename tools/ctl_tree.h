@@ -33,6 +33,7 @@ struct tree {
     struct slice root;       /* its key, without a slash at the end */
     int64_t revision;        /* as of which it was read */
     const char *dir;         /* of a local one; NULL in the cluster */
+    bool is_copy; /* The local directory was copied from the cluster, so its top directory is compared too. */
     struct tree_item *items; /* by path */
     size_t n, cap;
     struct tree_item *above; /* in the cluster: what is on the way to the root, outermost first; each path is a whole key */

@@ -157,6 +157,8 @@ for f in "one", "linked": put(LOCAL + "/new/" + f, 0o755, "applied")
 ctl("apply", LOCAL + "/new", "/app"); equal((state("app"), read("app/linked")), (want, "applied"))
 ctl("atomically", "/app", "--", "sh", "-c", "for f in *; do rm $f; echo again >$f; chmod 755 $f; done")
 equal((state("app"), read("app/one")), (want, "again\n"))
+ctl("atomically", "/app", "--", "sh", "-c", "chmod 700 .; echo secret >new")
+equal((read("app/new"), protection("app")[0]), ("secret\n", "0o40700"))
 `)
 }
 
