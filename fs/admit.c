@@ -2,6 +2,7 @@
  * once if the mount already knows that the commit would fail. */
 #include <errno.h>
 
+#include "fs/condition.h"
 #include "fs/fence.h"
 #include "fs/refusal.h"
 
@@ -71,5 +72,13 @@ bool admit_is_log(const struct inode *i)
         if (h->writes && (h->flags & O_APPEND) != 0)
             return true;
     }
-    return false;
+    return i->buffer != NULL && i->buffer->appended != 0;
+}
+
+bool admit_pins_appends(const struct mount *m, const struct inode *i, uint64_t end)
+{
+    const struct buffer *b = i->buffer;
+
+    return b != NULL && buffer_placed_bytes(b) < b->size && end > buffer_placed_bytes(b) && !inode_is_dead(&m->inodes, i) &&
+           condition_of(m, i) == NULL;
 }

@@ -866,8 +866,8 @@ static void sweep_appended(struct mount *m, uint64_t now_ms)
             find_heir(m, i); /* The heir takes its place in the list. */
             continue;
         }
-        if ((!i->buffer->append_only && i->buffer->appended == 0) || inode_is_dead(&m->inodes, i))
-            continue; /* whole, when it is closed */
+        if (inode_is_dead(&m->inodes, i))
+            continue;
         list_push_back(&m->appending, &i->appending);
         if (!i->committing && now_ms >= i->buffer->dirty_since_ms + APPENDED_MAX_MS)
             launch(m, i, 0);

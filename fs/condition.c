@@ -118,6 +118,19 @@ void condition_reported(struct mount *m, struct condition *c, bool by_path)
         condition_end(m, c);
 }
 
+int condition_check(struct mount *m, const struct inode *i)
+{
+    struct condition *c = condition_of(m, i);
+    struct view v;
+
+    if (c == NULL || i->committing || inode_is_dead(&m->inodes, i) || view_name(m, i->parent, i->name, &v) < 0 ||
+        v.rev <= c->revision)
+        return 0;
+    c->failed = true;
+    condition_reported(m, c, true);
+    return -ESTALE;
+}
+
 void condition_fini(struct mount *m)
 {
     while (m->conditions != NULL)

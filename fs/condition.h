@@ -38,6 +38,8 @@ void condition_end(struct mount *m, struct condition *c);
 /* A caller gets ESTALE, which ends a condition that has failed. c can be NULL. The kernel repeats a system call with a path once
  * after ESTALE, so only the second error of such a call reaches the caller. */
 void condition_reported(struct mount *m, struct condition *c, bool by_path);
+/* For a call with a path. Returns -ESTALE, and counts that as reported, if the file is already newer than its condition. */
+int condition_check(struct mount *m, const struct inode *i);
 void condition_fini(struct mount *m);
 
 #endif

@@ -79,6 +79,7 @@ struct stale_open {
     uint64_t node;  /* id of the dead file that was to be opened; 0: none */
     uint64_t name;  /* its hash */
     uint64_t found; /* id of what a lookup led to since */
+    bool in_doubt;  /* The kernel may keep a former name of that node, by which a later call can come to it (named.h). */
     uint64_t refused_ms, at_ms; /* at_ms: of the refusal or the last lookup */
 };
 
@@ -363,6 +364,10 @@ struct waiting {
         size_t size;
         off_t offset;
     } read;
+    struct {
+        int mode;
+        off_t offset, length;
+    } allocate;
     struct { /* ops_lock.c */
         bool granted, queued, signalled;
         bool releasing; /* It has marked the locks of its owner as being released. */
@@ -468,6 +473,9 @@ int admit_change(struct mount *m, fuse_req_t req, struct inode *i, struct handle
 void admit_changed(struct mount *m, fuse_req_t req, struct inode *i, struct handle *h, size_t appended_bytes);
 /* Returns whether a truncation has to be committed before its call returns, because the file is open for appending. */
 bool admit_is_log(const struct inode *i);
+/* Returns whether a change up to that offset has to wait for a commit. It would give appended lines a fixed offset, at which they
+ * would overwrite the lines that other nodes append meanwhile. */
+bool admit_pins_appends(const struct mount *m, const struct inode *i, uint64_t end);
 
 /* ---- behind.c: commit=fsync ---- */
 
@@ -526,6 +534,8 @@ double ops_echo_stat(struct mount *m, struct inode *i, struct stat *ret_stat);
 /* Replies with an entry for the node and counts the kernel's reference. keep_s: cached_for(), or 0. */
 void ops_reply_entry(struct mount *m, fuse_req_t req, struct inode *i, const struct stat *attr, double keep_s);
 void ops_reply_create(struct mount *m, fuse_req_t req, struct inode *i, const struct stat *attr, struct fuse_file_info *fi);
+/* Begins a wait for a request with a handle. NULL: the request has been answered with ENOMEM. */
+struct waiting *ops_wait_on_handle(fuse_req_t req, const struct fuse_file_info *fi, wait_then then);
 /* echo: it is for the helper. */
 struct handle *ops_new_handle(struct mount *m, struct inode *i, int flags, bool echo);
 void ops_free_handle(struct mount *m, struct handle *h);

@@ -17,6 +17,20 @@ static struct handle *handle_of(const struct fuse_file_info *fi)
     return (struct handle *)(uintptr_t)fi->fh;
 }
 
+struct waiting *ops_wait_on_handle(fuse_req_t req, const struct fuse_file_info *fi, wait_then then)
+{
+    struct waiting *w = wait_new(fuse_req_userdata(req), req, then);
+
+    if (w == NULL) {
+        fuse_reply_err(req, ENOMEM);
+        return NULL;
+    }
+    w->node = handle_of(fi)->node;
+    inode_hold(w->node);
+    w->fi = *fi;
+    return w;
+}
+
 static void touch_buffer(struct buffer *b, bool written)
 {
     buffer_touch(b, mount_now_ns(), client_now_ms());
@@ -169,6 +183,8 @@ static int truncate_at_open(const struct waiting *w, struct inode *i, bool writt
     struct buffer *b;
     int rc = -admit_change(w->m, w->req, i, NULL);
 
+    if (rc == 0)
+        rc = condition_check(w->m, i); /* If nothing is written, no close() waits for the commit. */
     if (rc == 0)
         rc = commit_buffer(w->m, i, true, &b);
     if (rc == 0) {
@@ -781,11 +797,9 @@ static size_t placed_size(const struct mount *m, const struct inode *i, size_t s
     const struct buffer *b = i->buffer;
     size_t placed;
 
-    if (b == NULL || inode_is_dead(&m->inodes, i))
+    if (!admit_pins_appends(m, i, (uint64_t)off + size) || (uint64_t)off >= b->size)
         return size;
     placed = buffer_placed_bytes(b);
-    if (placed == b->size || (uint64_t)off + size <= placed || (uint64_t)off >= b->size || condition_of(m, i) != NULL)
-        return size;
     return (uint64_t)off < placed ? placed - (size_t)off : 0;
 }
 
@@ -817,14 +831,13 @@ void ops_read(fuse_req_t req, fuse_ino_t id, size_t size, off_t off, struct fuse
         read_handle(m, req, size, off, fi);
         return;
     }
-    w = rc == 0 ? wait_new(m, req, read_placed) : NULL;
-    if (w == NULL) {
-        fuse_reply_err(req, rc < 0 ? errno_of(rc) : ENOMEM);
+    if (rc < 0) {
+        fuse_reply_err(req, errno_of(rc));
         return;
     }
-    w->node = h->node;
-    inode_hold(w->node);
-    w->fi = *fi;
+    w = ops_wait_on_handle(req, fi, read_placed);
+    if (w == NULL)
+        return;
     w->read.size = size;
     w->read.offset = off;
     if (commit_possible(m) != 0)
@@ -871,7 +884,7 @@ static void refuse_write(fuse_req_t req, struct inode *i, int error)
     fuse_reply_err(req, error);
 }
 
-void ops_write(fuse_req_t req, fuse_ino_t id, const char *data, size_t size, off_t off, struct fuse_file_info *fi)
+static void write_handle(fuse_req_t req, const char *data, size_t size, off_t off, const struct fuse_file_info *fi)
 {
     struct mount *m = fuse_req_userdata(req);
     struct handle *h = handle_of(fi);
@@ -923,6 +936,42 @@ void ops_write(fuse_req_t req, fuse_ino_t id, const char *data, size_t size, off
         fuse_reply_write(req, size);
 }
 
+static void write_placed(struct waiting *w, int error)
+{
+    const struct inspection *write = &w->inspection;
+    const struct handle *h = handle_of(&w->fi);
+
+    w->m->takes_privileges = write->takes_privileges;
+    if (error != 0 && !inode_is_dead(&w->m->inodes, h->node))
+        fuse_reply_err(w->req, error);
+    else
+        write_handle(w->req, write->data, write->size, (off_t)write->at, &w->fi);
+    wait_free(w);
+}
+
+void ops_write(fuse_req_t req, fuse_ino_t id, const char *data, size_t size, off_t off, struct fuse_file_info *fi)
+{
+    struct mount *m = fuse_req_userdata(req);
+    const struct handle *h = handle_of(fi);
+    struct waiting *w;
+
+    if (!h->writes || (fi->flags & O_APPEND) != 0 || fi->writepage || !admit_pins_appends(m, h->node, (uint64_t)off + size)) {
+        write_handle(req, data, size, off, fi);
+        return;
+    }
+    w = ops_wait_on_handle(req, fi, write_placed);
+    if (w == NULL)
+        return;
+    w->inspection = (struct inspection){
+        .data = arena_take(&w->arena, size), .size = size, .at = (uint64_t)off, .takes_privileges = m->takes_privileges};
+    if (w->inspection.data == NULL) {
+        wait_fail(w, ENOMEM);
+        return;
+    }
+    memcpy(w->inspection.data, data, size);
+    commit_start(w, w->node);
+}
+
 static void flushed(struct waiting *w, int error)
 {
     struct handle *h = handle_of(&w->fi);
@@ -937,18 +986,12 @@ static void synced(struct waiting *w, int error)
     wait_fail(w, refusal_for_commit(w->m, h->node, h, error, true));
 }
 
-static void commit_and_reply(struct mount *m, fuse_req_t req, const struct fuse_file_info *fi, wait_then then)
+static void commit_and_reply(fuse_req_t req, const struct fuse_file_info *fi, wait_then then)
 {
-    struct waiting *w = wait_new(m, req, then);
+    struct waiting *w = ops_wait_on_handle(req, fi, then);
 
-    if (w == NULL) {
-        fuse_reply_err(req, ENOMEM);
-        return;
-    }
-    w->node = handle_of(fi)->node;
-    inode_hold(w->node);
-    w->fi = *fi;
-    commit_start(w, w->node);
+    if (w != NULL)
+        commit_start(w, w->node);
 }
 
 /* A file that was only truncated at open is not committed here: shells duplicate and close a descriptor first. */
@@ -975,7 +1018,7 @@ void ops_flush(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
     else if (i->buffer == NULL || !i->buffer->dirty || !i->buffer->written || behind_close(m, i))
         fuse_reply_err(req, refusal_for_commit(m, i, h, 0, false));
     else
-        commit_and_reply(m, req, fi, flushed);
+        commit_and_reply(req, fi, flushed);
 }
 
 void ops_fsync(fuse_req_t req, fuse_ino_t id, int datasync, struct fuse_file_info *fi)
@@ -988,7 +1031,7 @@ void ops_fsync(fuse_req_t req, fuse_ino_t id, int datasync, struct fuse_file_inf
     else if (h->writes && h->node->lock_lost)
         fuse_reply_err(req, refusal_for_commit(m, h->node, h, EIO, true));
     else
-        commit_and_reply(m, req, fi, synced); /* what anybody wrote: also through a descriptor that only reads */
+        commit_and_reply(req, fi, synced); /* what anybody wrote: also through a descriptor that only reads */
 }
 
 void ops_release(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)

@@ -33,7 +33,7 @@ void ops_statfs(fuse_req_t req, fuse_ino_t id)
 }
 
 /* Nothing is reserved: content is committed whole. What a caller can see of it is done: the size, and zeros. */
-void ops_fallocate(fuse_req_t req, fuse_ino_t id, int mode, off_t offset, off_t length, struct fuse_file_info *fi)
+static void allocate(fuse_req_t req, int mode, off_t offset, off_t length, const struct fuse_file_info *fi)
 {
     const int zeroes = FALLOC_FL_PUNCH_HOLE | FALLOC_FL_ZERO_RANGE;
     struct mount *m = fuse_req_userdata(req);
@@ -76,4 +76,32 @@ void ops_fallocate(fuse_req_t req, fuse_ino_t id, int mode, off_t offset, off_t 
         admit_changed(m, req, h->node, h, 0);
     }
     fuse_reply_err(req, errno_of(rc));
+}
+
+static void allocate_placed(struct waiting *w, int error)
+{
+    if (error != 0)
+        fuse_reply_err(w->req, error);
+    else
+        allocate(w->req, w->allocate.mode, w->allocate.offset, w->allocate.length, &w->fi);
+    wait_free(w);
+}
+
+void ops_fallocate(fuse_req_t req, fuse_ino_t id, int mode, off_t offset, off_t length, struct fuse_file_info *fi)
+{
+    const struct handle *h = (struct handle *)(uintptr_t)fi->fh;
+    struct waiting *w;
+
+    if (!h->writes || mode == FALLOC_FL_KEEP_SIZE ||
+        !admit_pins_appends(fuse_req_userdata(req), h->node, (uint64_t)offset + (uint64_t)length)) {
+        allocate(req, mode, offset, length, fi);
+        return;
+    }
+    w = ops_wait_on_handle(req, fi, allocate_placed);
+    if (w == NULL)
+        return;
+    w->allocate.mode = mode;
+    w->allocate.offset = offset;
+    w->allocate.length = length;
+    commit_start(w, w->node);
 }

@@ -94,16 +94,16 @@ void stale_looked_up(struct mount *m, fuse_req_t req, struct slice name, const s
             s = &m->stale[k];
     if (s == NULL)
         return;
-    /* If the kernel may keep a former name of the node, a later request about the node can have come by that name. */
-    s->found = found != NULL && !named_in_doubt(found) ? found->id : 0;
+    s->found = found != NULL ? found->id : 0;
+    s->in_doubt = found != NULL && named_in_doubt(found);
     s->at_ms = client_now_ms();
 }
 
 bool stale_has_found(struct mount *m, fuse_req_t req, const struct inode *node)
 {
     expire_records(m);
-    for (size_t k = 0; k < m->n_stale; k++)
-        if (m->stale[k].found == node->id && m->stale[k].tid != 0 && (req == NULL || m->stale[k].tid == fuse_req_ctx(req)->pid))
+    for (const struct stale_open *s = m->stale; s < m->stale + m->n_stale; s++)
+        if (s->found == node->id && s->tid != 0 && !s->in_doubt && (req == NULL || s->tid == fuse_req_ctx(req)->pid))
             return true;
     return false;
 }
@@ -131,7 +131,7 @@ bool stale_opened_again(struct mount *m, fuse_req_t req, const struct inode *nod
             *ret_confirmed = true;
             return true;
         }
-        if (looks && s->found == node->id && (tid != 0 || is_recent)) {
+        if (looks && s->found == node->id && ((tid != 0 && !s->in_doubt) || is_recent)) {
             *ret_confirmed = is_recent;
             return true;
         }

@@ -147,8 +147,12 @@ func TestAFileThatIsReplacedAllTheTimeCanBeOpened(t *testing.T) {
 				}
 			}()
 		}
-		for range rounds(t, 300) {
-			changeTree(t, n.Mount, "put tmp; mv tmp f")
+		for round := range rounds(t, 300) {
+			changeTree(t, n.Mount, "put tmp")
+			if round%2 == 0 {
+				hasContent(t, dir+"/tmp", "tmp of 7") // With names=, the kernel then keeps the former name of the file.
+			}
+			changeTree(t, n.Mount, "mv tmp f")
 		}
 		close(done)
 		readers.Wait()

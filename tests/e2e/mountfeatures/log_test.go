@@ -91,6 +91,27 @@ func TestTheTruncationOfALogIsCommittedAtOnce(t *testing.T) {
 	}
 }
 
+func TestAppendedLinesGetNoOffsetBeforeTheirCommit(t *testing.T) {
+	n := nodes(t, 1).Nodes[0]
+	upgraded(t, n)
+	dir := mount(t, n, "")
+	for name, c := range map[string]struct {
+		change func(other *descriptor) error
+		want   string
+	}{
+		"fallocate": {func(d *descriptor) error { return unix.Fallocate(d.fd, 0, 0, 9) }, "old\nours\ntheirs\n"},
+		"pwrite":    {func(d *descriptor) error { _, err := unix.Pwrite(d.fd, []byte("O"), 4); return err }, "old\nOurs\ntheirs\n"},
+		"punch":     {func(d *descriptor) error { return unix.Fallocate(d.fd, unix.FALLOC_FL_ZERO_RANGE, 4, 1) }, "old\n\x00urs\ntheirs\n"},
+	} {
+		appendSynced(t, n.Mount+"/"+name, "old\n")
+		log, other := openWith(t, dir+"/"+name, appending), openWith(t, dir+"/"+name, unix.O_WRONLY)
+		must(t, log.write("ours\n"), c.change(other))
+		appendSynced(t, n.Mount+"/"+name, "theirs\n")
+		must(t, log.sync())
+		hasContent(t, n.Mount+"/"+name, c.want)
+	}
+}
+
 func TestAFollowerOfALogReadsEachLineOnce(t *testing.T) {
 	n := nodes(t, 1).Nodes[0]
 	upgraded(t, n)

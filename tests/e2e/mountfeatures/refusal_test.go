@@ -109,6 +109,7 @@ func TestAConditionHoldsUntilItsFailureIsReported(t *testing.T) {
 	theirs := []string{"put d/f", "put d/t; mv d/t d/f", "rm d/f; put d/f", "mv d/f d/old; put d/f", "mv d e; mkdir d; put d/f"}
 	ours := map[string]func(path string) error{
 		"overwrite":          func(p string) error { return os.WriteFile(p, []byte("ours"), 0o644) },
+		"empty":              func(p string) error { return os.WriteFile(p, nil, 0o644) },
 		"append":             func(p string) error { return writeNew(unix.AT_FDCWD, p, unix.O_APPEND, nil) },
 		"truncate":           func(p string) error { return unix.Truncate(p, 1) },
 		"truncate by reader": func(p string) error { _, err := unix.Open(p, unix.O_RDONLY|unix.O_TRUNC|unix.O_CLOEXEC, 0); return err },
