@@ -167,19 +167,20 @@ static void log_loss(const struct mount *m, const struct inode *i, int error)
     log_warn(&m->log, "changes to %.*s are lost: %s", (int)i->name.len, i->name.data, strerror(error));
 }
 
-/* Discards what was written under a lock that is lost. Lines that other processes have appended stay. */
+/* Discards what was written under a lock that is lost. Lines that other processes have appended stay, unless a
+ * commit in doubt has them. */
 static void discard_fenced(struct mount *m, struct inode *i)
 {
     struct buffer *b = i->buffer;
     unsigned flags = REFUSAL_INCOMPLETE;
 
-    if (b == NULL || i->committing || b->doubt.number.sequence != 0 || !fence_is_lost(m, buffer_fence_lease(b)))
+    if (b == NULL || i->committing || !fence_is_lost(m, buffer_fence_lease(b)))
         return;
     log_loss(m, i, EIO);
     fence_discarded(m, i, b->fenced.thread);
     if (m->opt.commit_at_fsync)
         flags |= REFUSAL_STOPS_WRITER;
-    if (buffer_remove_fenced(b)) {
+    if (b->doubt.number.sequence == 0 && buffer_remove_fenced(b)) {
         refusal_fail_handles(i, EIO, true);
         cached_pages_end(m, i, NULL);
         return;
@@ -540,8 +541,7 @@ static void settled(struct waiting *c, int error)
         ended(c, error);
         return;
     }
-    if (c->node->unsettled.session == b->doubt.number.session)
-        c->node->unsettled = (struct client_number){0};
+    fence_settled(c->m, b->doubt.number);
     b->doubt = (struct doubt){0};
     b->creating = false;
     buffer_sent(b, is_committed);
@@ -616,8 +616,6 @@ static void commit_done(struct waiting *c, int error)
     if (c->row_seen || c->took_revision)
         error = 0; /* The wait has ended early, but the command has taken effect and must not be sent again. */
     if (b != NULL && is_in_doubt(c, error)) {
-        if (c->fence != 0)
-            c->node->unsettled = c->doubt;
         b->doubt = (struct doubt){.number = c->doubt, .changes = c->changes, .condition = c->commit.condition,
                                   .cmd = {.kind = c->cmd.kind, .file = {.flags = c->cmd.file.flags, .attrs = c->cmd.file.attrs}}};
         ended(c, error);

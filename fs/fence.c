@@ -144,6 +144,31 @@ bool fence_has_lost(const struct mount *m, const struct lock_op *op)
     return h != NULL && fence_is_lost(m, h->lease);
 }
 
+void fence_doubt(struct mount *m, struct client_number number)
+{
+    struct lock_session *s = &m->locks;
+
+    if (s->n_doubts == LOCKS_DOUBTS)
+        fence_settled(m, s->doubts[0]);
+    s->doubts[s->n_doubts++] = number;
+}
+
+void fence_settled(struct mount *m, struct client_number number)
+{
+    struct lock_session *s = &m->locks;
+    size_t left = 0;
+
+    for (size_t k = 0; k < s->n_doubts; k++)
+        if (s->doubts[k].session != number.session)
+            s->doubts[left++] = s->doubts[k];
+    s->n_doubts = left;
+}
+
+bool fence_hides_content(const struct mount *m, const struct inode *i)
+{
+    return i->buffer != NULL && i->committing && fence_is_lost(m, buffer_fence_lease(i->buffer));
+}
+
 void fence_discarded(struct mount *m, const struct inode *i, pid_t thread)
 {
     const pid_t process = fence_process(m, thread);

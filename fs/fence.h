@@ -31,6 +31,12 @@ int64_t fence_of_file(const struct mount *m, const struct inode *i);
 bool fence_is_lost(const struct mount *m, int64_t fence);
 /* Returns whether the owner of op has lost its locks on that file. */
 bool fence_has_lost(const struct mount *m, const struct lock_op *op);
+/* A change that carries the session's lease has got no answer in time. It must not take effect under the next holder's lock,
+ * so every unlock first asks for the outcome of all such changes. */
+void fence_doubt(struct mount *m, struct client_number number);
+void fence_settled(struct mount *m, struct client_number number);
+/* Returns whether the file shows content of a lost lock, which is discarded when the commit under way has ended. */
+bool fence_hides_content(const struct mount *m, const struct inode *i);
 /* Notes for fence_unlocked() that content of the file was discarded, which that thread had written. */
 void fence_discarded(struct mount *m, const struct inode *i, pid_t thread);
 

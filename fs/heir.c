@@ -128,8 +128,6 @@ static void inherit(struct mount *m, struct inode *i, struct inode *heir)
     refusal_inherit(m, i, heir);
     heir->lock_token = heir->lock_token > i->lock_token ? heir->lock_token : i->lock_token;
     heir->inherited = true;
-    if (i->unsettled.sequence != 0)
-        heir->unsettled = i->unsettled;
     heir->lock_lost = heir->lock_lost || i->lock_lost;
     heir->own_rev = heir->own_rev > i->own_rev ? heir->own_rev : i->own_rev;
     i->heir = heir;

@@ -25,7 +25,6 @@
 
 #include "base/list.h"
 #include "base/slice.h"
-#include "client/client.h"
 #include "fs/packed.h"
 
 struct buffer;
@@ -92,7 +91,6 @@ struct inode {
     struct refusal *refusal; /* of a commit that has failed; then the node is held */
     uint64_t lock_token;  /* of the last lock granted to this mount; 0: none */
     struct list locks;    /* struct lock_mark */
-    struct client_number unsettled; /* A commit under a lock is in doubt, and must not take effect after the unlock. */
     bool lock_lost;       /* the session in which it was locked is over: no writes before all handles are closed */
     struct stat last;     /* attributes when it died, and as its handles have changed them since */
     int64_t changed_ns;   /* when attributes were set that are to be committed with its content */

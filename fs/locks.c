@@ -253,6 +253,7 @@ void locks_lose(struct mount *m)
         return;
     log_warn(&m->log, "the lock session has expired: %zu locks are lost", s->n_marks);
     s->lost += s->n_marks;
+    s->n_doubts = 0;
     for (size_t n = 0; n < m->inodes.size; n++)
         for (struct inode *i = m->inodes.by_id[n]; i != NULL; i = i->id_next)
             lose_node(m, i);

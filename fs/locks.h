@@ -17,6 +17,7 @@
 #include <sys/types.h>
 
 #include "base/list.h"
+#include "client/client.h"
 #include "store/store.h"
 
 #define LOCKS_IDLE_MS 60000      /* a session without locks for so long is ended */
@@ -54,6 +55,7 @@ struct lock_calls {
     void (*release)(struct mount *m, struct fuse_req *req, struct inode *i, uint64_t owner, int kind);
 };
 
+#define LOCKS_DOUBTS 1024
 #define LOCKS_THREADS 64
 struct lock_thread { /* The process of a thread is remembered, because every change asks for it (fence.h). */
     pid_t thread, process;
@@ -78,6 +80,8 @@ struct lock_session {
     struct list marks;       /* struct lock_mark: the oldest first */
     struct list holds;       /* the locks that were granted, also in former sessions (fence.c) */
     struct lock_thread threads[LOCKS_THREADS];
+    struct client_number doubts[LOCKS_DOUBTS]; /* changes under its locks whose answer has not come (fence.h) */
+    size_t n_doubts;
     size_t n_waiters, n_marks;
     uint64_t grants, lost;   /* counted */
     struct lock_note notes[LOCKS_NOTES]; /* of grant number n: notes[n % LOCKS_NOTES] */

@@ -810,7 +810,8 @@ static void read_placed(struct waiting *w, int error)
     const size_t placed = placed_size(m, handle_of(&w->fi)->node, w->read.size, w->read.offset);
     const size_t size = is_read(&w->fi) ? placed : w->read.size; /* After a short page the kernel would cut the file. */
 
-    if (size == 0 && (error == ETIMEDOUT || error == EROFS) && !m->opt.stale_without_quorum && !m->opt.local_reads) {
+    if (fence_hides_content(m, handle_of(&w->fi)->node) ||
+        (size == 0 && (error == ETIMEDOUT || error == EROFS) && !m->opt.stale_without_quorum && !m->opt.local_reads)) {
         wait_fail(w, ETIMEDOUT);
         return;
     }
@@ -827,7 +828,7 @@ void ops_read(fuse_req_t req, fuse_ino_t id, size_t size, off_t off, struct fuse
 
     starting_read(m, h);
     rc = rights_ask_handle(m, h);
-    if (rc == 0 && placed_size(m, h->node, size, off) == size) {
+    if (rc == 0 && placed_size(m, h->node, size, off) == size && !fence_hides_content(m, h->node)) {
         read_handle(m, req, size, off, fi);
         return;
     }
@@ -976,6 +977,9 @@ static void flushed(struct waiting *w, int error)
 {
     struct handle *h = handle_of(&w->fi);
 
+    /* The caller will release its lock next, and another attempt would change the file under that of the next holder. */
+    if (error != 0 && h->node->buffer != NULL && buffer_fence_lease(h->node->buffer) != 0)
+        commit_discard(w->m, h->node, error);
     wait_fail(w, refusal_for_commit(w->m, h->node, h, error, false));
 }
 

@@ -280,14 +280,11 @@ static void unlock_done(struct waiting *w, int error)
  * when the cluster has said what became of that commit. After an error, unlock_done() asks again or gives up. */
 static void doubt_settled(struct waiting *w, int error)
 {
-    struct inode *i = inode_heir(w->node);
-
     if (error != 0 && w->doubt.sequence != 0) {
         unlock_done(w, error);
         return;
     }
-    if (i->unsettled.session == w->settles.session)
-        i->unsettled = (struct client_number){0};
+    fence_settled(w->m, w->settles);
     w->settles = (struct client_number){0};
     unlock_go(w, 0);
 }
@@ -333,7 +330,7 @@ static void unlock_go(struct waiting *w, int error)
     }
     w->cmd.kind = COMMAND_FILE_UNLOCK;
     w->deadline_ms = client_now_ms() + m->opt.timeout_ms;
-    w->settles = inode_heir(w->node)->unsettled;
+    w->settles = m->locks.n_doubts != 0 ? m->locks.doubts[0] : (struct client_number){0};
     w->then = w->settles.sequence != 0 ? doubt_settled : unlock_done;
     if (w->cmd.lock.all && w->lock.commit_error != 0 && has_fenced_content(inode_heir(w->node)) &&
         inode_heir(w->node)->committing) { /* The caller has stopped waiting for a commit that is still under way. */

@@ -384,6 +384,9 @@ static void settle_one(struct waiting *w, uint64_t now_ms)
         }
         return;
     }
+    if (w->doubt.sequence != 0 && w->settles.sequence == 0 && has_fence_field(&w->cmd) && w->cmd.file.fence != 0 &&
+        w->cmd.file.fence == m->locks.lease)
+        fence_doubt(m, w->doubt);
     if (w->status == STATUS_FENCED && has_fence_field(&w->cmd) && w->cmd.file.fence == m->locks.lease)
         locks_lose(m);
     if (m->stopping || (w->doubt.sequence != 0 && w->settles.sequence == 0)) { /* A command in doubt must not be sent anew. */

@@ -65,6 +65,25 @@ func TestALostLockFencesEveryChangeOfItsProcess(t *testing.T) {
 	})(t)
 }
 
+// The commit of a holder gets no answer, and its lock is lost. The next holder on that mount must not read what it wrote.
+func TestContentInDoubtEndsWithItsLock(t *testing.T) {
+	n := nodes(t, 1).Nodes[0]
+	upgraded(t, n)
+	dir, line := mountBehindGates(t, n, ",timeout=2,lock_ttl=3000")
+	h := lockHolder{dir: dir, elsewhere: n.Mount, other: newBystander(t, n)}
+	shell(t, n.Mount, "echo old | tee lock next data >/dev/null")
+	lock, next := openWith(t, dir+"/lock", unix.O_RDWR), openWith(t, dir+"/next", unix.O_RDWR)
+	data := openWith(t, dir+"/data", unix.O_RDWR)
+	must(t, lock.flock(unix.LOCK_EX), data.write("new"))
+	letThrough := line.proposals.shut()
+	defer letThrough()
+	fails(t, "fsync", data.sync(), unix.ETIMEDOUT)
+	h.lose(t)
+	letThrough()
+	must(t, next.flock(unix.LOCK_EX))
+	hasContent(t, dir+"/data", "old\n")
+}
+
 func TestWhatWasWrittenUnderALostLockIsDiscarded(t *testing.T) {
 	t.Run("the unlock says so", withLock(t, "", func(t *testing.T, h lockHolder) {
 		must(t, h.lock.write("new"))

@@ -31,12 +31,12 @@ for line in sys.stdin:
         db = db or sqlite3.connect(sys.argv[1], uri=True, timeout=2, isolation_level=None)
         db.execute("begin immediate")
         total, = db.execute("select sum(balance) from accounts").fetchone()
-        if total != 0: raise sqlite3.DatabaseError(f"the accounts add up to {total}")
         db.execute("update accounts set balance = balance - 1 where number = ?", (source,))
         time.sleep(int(pause) / 1000)
         db.execute("update accounts set balance = balance + 1 where number = ?", (target,))
         db.execute("insert into transfers values (?, ?, ?)", (id, source, target))
-        db.execute("commit")
+        db.execute("commit")  # Only its success shows that the total was read under the lock.
+        if total != 0: raise sqlite3.DatabaseError(f"the accounts add up to {total}")
         answer = "ok"
     except sqlite3.Error as e:
         answer = f"{type(e).__name__} {e}"
