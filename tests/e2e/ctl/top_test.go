@@ -263,7 +263,7 @@ func TestStatusSaysWhatIsWrongAndWhatToDo(t *testing.T) {
 		})
 	}
 	members := `members    n1( \(leads\))?, n2( \(leads\))?, n3( \(leads\))?`
-	lines(`all well   .*`, members, `this node  n1, revision 1, up to date`, `data       0\.0 MiB.*`, `version    0\.3\..*`)
+	lines(`all well   .*`, members, `this node  n1, revision 1, up to date`, `data       0\.0 MiB.*`, `version    0\.4\..*`)
 	hangs := c.Nodes[2].NodePID() // as one whose disk stands still
 	if err := syscall.Kill(hangs, syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
