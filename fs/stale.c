@@ -19,13 +19,14 @@ static void remove_record(struct mount *m, struct stale_open *s)
     memmove(s, s + 1, (size_t)(m->stale + m->n_stale - s) * sizeof(*s));
 }
 
-/* A record outlasts the barrier of a lookup, which can take as long as the mount's timeout. */
+/* The record of a thread does not expire, because the kernel can hold the thread at the lock of a directory for any time. A
+ * record of threads without an id outlasts the barrier of a lookup, which can take as long as the mount's timeout. */
 static void expire_records(struct mount *m)
 {
     const uint64_t now_ms = m->n_stale != 0 ? client_now_ms() : 0;
 
     for (size_t k = m->n_stale; k-- > 0;)
-        if (now_ms >= m->stale[k].at_ms + m->opt.timeout_ms + STALE_AGAIN_MS)
+        if (m->stale[k].tid == 0 && now_ms >= m->stale[k].at_ms + m->opt.timeout_ms + STALE_AGAIN_MS)
             remove_record(m, &m->stale[k]);
 }
 
