@@ -23,7 +23,7 @@ static unsigned count_requests(const struct mount *m, const struct inode *i)
     LIST_FOREACH(it, &m->parked) {
         const struct waiting *w = LIST_ITEM(it, struct waiting, all);
 
-        n += (unsigned)((w->node == i) + (w->dir == i) + (w->dir2 == i));
+        n += (unsigned)((w->node == i) + (w->dir == i) + (w->dir2 == i) + (w->exchanged == i));
     }
     return n;
 }

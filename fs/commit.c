@@ -7,6 +7,7 @@
 #include "fs/acl.h"
 #include "fs/ahead.h"
 #include "fs/condition.h"
+#include "fs/echo_local.h"
 #include "fs/fence.h"
 #include "fs/misplaced.h"
 #include "fs/refusal.h"
@@ -101,6 +102,22 @@ int commit_buffer(struct mount *m, struct inode *i, bool truncate, struct buffer
     return rc;
 }
 
+static bool is_undecided(const struct inode *i)
+{
+    return i->committing || (i->buffer != NULL && i->buffer->doubt.number.sequence != 0);
+}
+
+void commit_overtake(struct inode *i)
+{
+    i->buffer->overtaken = true;
+    i->contended = is_undecided(i);
+}
+
+bool commit_is_contended(const struct inode *i)
+{
+    return i->contended && is_undecided(i);
+}
+
 int commit_follow(struct mount *m, struct inode *i)
 {
     struct slice content = {NULL, 0};
@@ -145,10 +162,13 @@ void commit_drop_buffer(struct inode *i)
 }
 
 /* Nobody writes to it and it will not be committed. */
-static void drop_if_over(const struct mount *m, struct inode *i)
+static void drop_if_over(struct mount *m, struct inode *i)
 {
-    if (i->buffer != NULL && i->n_writers == 0 && !i->committing &&
-        (inode_is_dead(&m->inodes, i) || !i->buffer->dirty || i->buffer->unwanted))
+    if (i->buffer == NULL || i->n_writers != 0 || i->committing)
+        return;
+    if (i->buffer->unwanted)
+        local_dropped(m, i);
+    if (inode_is_dead(&m->inodes, i) || !i->buffer->dirty || i->buffer->unwanted)
         commit_drop_buffer(i);
 }
 
@@ -157,6 +177,7 @@ static void drop_if_over(const struct mount *m, struct inode *i)
 static void discard(struct mount *m, struct inode *i, int error)
 {
     refusal_fail_handles(i, error, false);
+    local_dropped(m, i);
     if (i->fresh)
         nodes_detach(m, i);
     commit_drop_buffer(i);
@@ -182,6 +203,7 @@ static void discard_fenced(struct mount *m, struct inode *i)
         flags |= REFUSAL_STOPS_WRITER;
     if (b->doubt.number.sequence == 0 && buffer_remove_fenced(b)) {
         refusal_fail_handles(i, EIO, true);
+        local_dropped(m, i);
         cached_pages_end(m, i, NULL);
         return;
     }
@@ -192,9 +214,10 @@ static void discard_fenced(struct mount *m, struct inode *i)
 
 void commit_discard(struct mount *m, struct inode *i, int error)
 {
-    if (i->buffer == NULL || i->committing || i->fresh || inode_is_dead(&m->inodes, i))
+    if (i->buffer == NULL || i->committing || inode_is_dead(&m->inodes, i))
         return;
     log_loss(m, i, error);
+    fence_dropped(m, i, error);
     discard(m, i, error);
     cached_pages_end(m, i, NULL);
 }
@@ -471,8 +494,10 @@ static void adopt(struct mount *m, struct inode *i)
     if (rc == 0)
         rc = view_at(m, m->read, &p, &v);
     name_place_fini(&p);
-    if (rc == 0 && v.seen.type != 0 && !nodes_adopt(m, i, &v))
+    if (rc == 0 && v.seen.type != 0 && !nodes_adopt(m, i, &v)) {
+        local_dropped(m, i);
         nodes_detach(m, i);
+    }
 }
 
 /* A new file was made elsewhere too. This mount has read so far now: it is that one, if all who have it open here may open that
@@ -649,8 +674,10 @@ static void detach_if_replaced(struct mount *m, struct inode *i)
 {
     struct view v;
 
-    if (!inode_is_dead(&m->inodes, i) && view_name(m, i->parent, i->name, &v) == 0 && v.seen.node != i)
+    if (!inode_is_dead(&m->inodes, i) && view_name(m, i->parent, i->name, &v) == 0 && v.seen.node != i) {
+        local_dropped(m, i);
         nodes_detach(m, i);
+    }
 }
 
 static void succeeded(struct waiting *c)
@@ -715,6 +742,11 @@ void commit_ended(struct mount *m, struct inode *i, int error)
     struct list round;
 
     discard_fenced(m, i);
+    if (!is_undecided(i)) {
+        if (i->told_early) /* Watchers have looked at the buffer, and have to look again. */
+            local_dropped(m, i);
+        i->contended = i->told_early = false;
+    }
     list_take(&i->commit_waiters, &round);
     inode_hold(i);
     while (!list_empty(&round)) {

@@ -363,6 +363,8 @@ static struct echo_job *start(struct mount *m, const struct choice *c, struct st
 
     *j = (struct echo_job){.number = e->number, .verb = c->verb, .flags = c->flags, .from = c->from, .to = c->to, .step = s,
                            .told = c->to->told.type, .told_ino = c->to->told.ino};
+    if (c->verb == ECHO_MODIFY && c->to->told.node != NULL && commit_is_contended(c->to->told.node))
+        c->to->told.node->told_early = true;
     if (e->n_jobs == 1)
         e->started_ms = now_ms;
     e->busy = true;

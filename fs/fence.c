@@ -1,5 +1,6 @@
 #include "fs/fence.h"
 
+#include <errno.h>
 #include <stdlib.h>
 
 #include "fs/caller.h"
@@ -14,7 +15,7 @@ struct hold {
     pid_t process;
     int64_t lease;
     struct spans ranges;
-    bool discarded;
+    int error; /* Content that was written under the lock has been discarded with this error. */
 };
 
 static struct hold *find_hold(const struct mount *m, const struct lock_op *op)
@@ -57,19 +58,19 @@ void fence_granted(struct mount *m, const struct lock_op *op, pid_t thread, cons
     spans_add(&h->ranges, op->start, span_end(op));
 }
 
-bool fence_unlocked(struct mount *m, const struct lock_op *op)
+int fence_unlocked(struct mount *m, const struct lock_op *op)
 {
     struct hold *h = find_hold(m, op);
-    bool discarded;
+    int error;
 
     if (h == NULL)
-        return false;
-    discarded = h->discarded;
-    h->discarded = false;
+        return 0;
+    error = h->error;
+    h->error = 0;
     spans_remove(&h->ranges, op->start, span_end(op));
     if (spans_end(&h->ranges) == 0 || (op->start == 0 && op->end == UINT64_MAX))
         free_hold(h);
-    return discarded;
+    return error;
 }
 
 void fence_closed(struct mount *m, const void *via)
@@ -177,6 +178,16 @@ void fence_discarded(struct mount *m, const struct inode *i, pid_t thread)
         struct hold *h = LIST_ITEM(it, struct hold, link);
 
         if (fence_is_lost(m, h->lease) && (h->ino == i->ino || h->process == process))
-            h->discarded = true;
+            h->error = EIO;
+    }
+}
+
+void fence_dropped(struct mount *m, const struct inode *i, int error)
+{
+    LIST_FOREACH(it, &m->locks.holds) {
+        struct hold *h = LIST_ITEM(it, struct hold, link);
+
+        if (h->ino == i->ino)
+            h->error = error;
     }
 }

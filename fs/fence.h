@@ -15,8 +15,9 @@
 
 /* Records that the lock was granted to the thread. via is the handle through which it was requested. */
 void fence_granted(struct mount *m, const struct lock_op *op, pid_t thread, const void *via);
-/* Removes the range of op from the locks of its owner. Returns true if the loss of those locks has discarded written content. */
-bool fence_unlocked(struct mount *m, const struct lock_op *op);
+/* Removes the range of op from the locks of its owner. Returns the error with which content that was written under
+ * those locks has been discarded, or 0. */
+int fence_unlocked(struct mount *m, const struct lock_op *op);
 /* Removes the locks that were requested through the handle. */
 void fence_closed(struct mount *m, const void *via);
 void fence_fini(struct mount *m);
@@ -39,5 +40,7 @@ void fence_settled(struct mount *m, struct client_number number);
 bool fence_hides_content(const struct mount *m, const struct inode *i);
 /* Notes for fence_unlocked() that content of the file was discarded, which that thread had written. */
 void fence_discarded(struct mount *m, const struct inode *i, pid_t thread);
+/* The content of the file is discarded after a commit for any caller has failed. The next unlock of each of its locks fails. */
+void fence_dropped(struct mount *m, const struct inode *i, int error);
 
 #endif

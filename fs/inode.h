@@ -64,6 +64,8 @@ struct inode {
     bool inherited;       /* It is the heir of another node, so the kernel may hold the file without knowing this node. */
     bool heirless;        /* there is none */
     bool committing;      /* a proposal with its content is under way */
+    bool contended;       /* Another node has committed the file while the outcome of that proposal is not known. */
+    bool told_early;      /* The helper has announced that change, which the buffer may still hide. */
     bool cached;          /* the kernel may have its attributes (cached.c) */
     bool linked;          /* it had other names too when it was last looked at: they change it, and the kernel is not told */
     bool changed;         /* by this node, since the last row about it: the kernel has told its watchers (echo_self.c) */

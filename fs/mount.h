@@ -318,6 +318,7 @@ struct waiting {
     struct arena arena;
     /* of the request, as each needs them */
     struct inode *node, *dir, *dir2; /* held */
+    struct inode *exchanged;         /* held: it changes places with node */
     struct slice name, name2;        /* in arena */
     struct fuse_file_info fi;
     struct inspection inspection;
@@ -338,7 +339,7 @@ struct waiting {
     struct {
         bool again;      /* The kernel repeats the call, so it must not fail with ESTALE. */
         bool held;       /* a dead node, by somebody who has it and did not come to it by a name */
-        bool appended;   /* it has waited for what was just being appended */
+        bool waited;     /* It has waited for the commit that was under way. */
         wait_then go;    /* It goes on there after its truncation is committed. */
     } open;
     struct {
@@ -429,6 +430,10 @@ int commit_buffer(struct mount *m, struct inode *i, bool truncate, struct buffer
 /* One that only appends are written to, so that they cost what they add. commit_buffer() reads the rest. */
 int commit_append_buffer(struct mount *m, struct inode *i, struct buffer **ret_buffer);
 void commit_drop_buffer(struct inode *i);
+/* The log has a change of the file that its buffer lacks. */
+void commit_overtake(struct inode *i);
+/* Returns whether the buffer may hide a later commit of another node, because the mount does not know yet that its own has ended. */
+bool commit_is_contended(const struct inode *i);
 /* Others have changed the file: the buffer is what it has now, with what was written here. */
 int commit_follow(struct mount *m, struct inode *i);
 /* The lock session has ended: discards what was written under its locks. */
@@ -556,9 +561,6 @@ int ops_load_content(struct mount *m, struct handle *h);
 /* The next snapshot may not have what handles read from this one. */
 void ops_save_content(struct mount *m, struct store_read *old, struct store_read *new);
 const struct fuse_lowlevel_ops *ops_table(void); /* dispatch.c */
-/* The kernel raises the event of this local change by itself: if something older was still to be told of the name, it no
- * longer is. */
-void ops_told(struct mount *m, struct inode *dir, struct slice name, struct inode *node);
 /* The end of a command that made w->name, a node numbered w->make.ino: replies to the caller. */
 void ops_made(struct waiting *w, int error);
 void ops_names_changed(struct mount *m, struct inode *dir); /* by a file that is not committed: the directory's times move */

@@ -5,6 +5,7 @@
 
 #include "fs/acl.h"
 #include "fs/condition.h"
+#include "fs/echo_local.h"
 #include "fs/fence.h"
 #include "fs/mount.h"
 #include "fs/refusal.h"
@@ -35,15 +36,6 @@ static void touch_buffer(struct buffer *b, bool written)
 {
     buffer_touch(b, mount_now_ns(), client_now_ms());
     b->written = b->written || written;
-}
-
-void ops_told(struct mount *m, struct inode *dir, struct slice name, struct inode *node)
-{
-    struct announced *d = announce_find(&m->announce, dir, name);
-    struct seen seen = {.type = node->type, .ino = node->ino, .node = node};
-
-    if (d != NULL)
-        announce_tell(&m->announce, &m->inodes, d, &seen);
 }
 
 void ops_names_changed(struct mount *m, struct inode *dir)
@@ -299,21 +291,22 @@ static void renew_dead(struct mount *m, struct handle *h)
 
 static void open_go(struct waiting *w, int error);
 
-static void open_appended(struct waiting *w, int error)
+static void open_committed(struct waiting *w, int error)
 {
     (void)error; /* of others, who are told */
-    w->open.appended = true;
+    w->open.waited = true;
     open_go(w, 0);
 }
 
-/* Another node has committed the file, and something is just being appended here: only when that has ended, the buffer shows
- * both. Who reads was promised what the other one has committed. */
+/* A reader must see what another node has committed before. While a commit of this mount is under way, the mount does not know
+ * which of the two came first, so the buffer shows the result only when that commit has ended. */
 static bool shows_both_later(struct waiting *w, struct inode *i)
 {
     const struct buffer *b = i->buffer;
 
-    return (w->fi.flags & O_ACCMODE) != O_WRONLY && !w->m->opt.local_reads && !w->open.appended && b != NULL && b->overtaken &&
-           (b->appended_sent != 0 || i->fresh) && commit_busy(w, i, open_appended);
+    return (w->fi.flags & O_ACCMODE) != O_WRONLY && !w->m->opt.local_reads && !w->open.waited && b != NULL &&
+           (commit_is_contended(i) || (b->overtaken && (b->appended_sent != 0 || i->fresh))) &&
+           commit_busy(w, i, open_committed);
 }
 
 static void open_go(struct waiting *w, int error)
@@ -454,7 +447,6 @@ static void open_existing(struct waiting *w, const struct view *v)
         truncate_alone(w, file, create_go);
         return;
     }
-    ops_told(m, w->dir, w->name, i);
     if ((w->fi.flags & O_TRUNC) != 0)
         rc = truncate_at_open(w, file, false);
     if (rc == 0)
@@ -464,6 +456,7 @@ static void open_existing(struct waiting *w, const struct view *v)
         wait_fail(w, errno_of(rc));
         return;
     }
+    local_shown(m, w->dir, w->name, i);
     ops_reply_create(m, w->req, i, &st, &w->fi);
     wait_free(w);
 }
@@ -500,7 +493,6 @@ static void create_fresh(struct waiting *w)
         spans_add(&i->buffer->written_at, 0, SPANS_TO_END);
     changer_note_name(&i->buffer->by, w->req);
     admit_changed(m, w->req, i, NULL, 0);
-    ops_told(m, w->dir, w->name, i);
     ops_names_changed(m, w->dir);
     if (acl_inherit(m, w->dir, i->buffer) < 0 || view_stat(m, i, &st) < 0) {
         nodes_detach(m, i);
@@ -508,6 +500,7 @@ static void create_fresh(struct waiting *w)
         wait_fail(w, EIO);
         return;
     }
+    local_shown(m, w->dir, w->name, i);
     ops_reply_create(m, w->req, i, &st, &w->fi);
     wait_free(w);
 }
@@ -1007,16 +1000,16 @@ void ops_flush(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
     /* fcntl: any close of the file ends the process's locks */
     const struct lock_op locks = {.ino = i->ino, .owner = fi->lock_owner, .kind = LOCK_POSIX, .end = UINT64_MAX};
     const bool unlocks = !h->echo && locks_marked(i, fi->lock_owner, LOCK_POSIX);
-    const bool is_lost = !h->echo && (fence_unlocked(m, &locks) || (h->writes && i->lock_lost));
+    const int loss = h->echo ? 0 : fence_unlocked(m, &locks);
 
-    if (unlocks && h->error == 0) {
+    if (unlocks && h->error == 0 && loss == 0) {
         ops_lock_release(m, req, i, fi->lock_owner, LOCK_POSIX);
         return;
     }
     if (unlocks)
         ops_lock_release(m, NULL, i, fi->lock_owner, LOCK_POSIX);
-    if (is_lost)
-        fuse_reply_err(req, refusal_for_commit(m, i, h, EIO, false));
+    if (loss != 0 || (h->writes && i->lock_lost))
+        fuse_reply_err(req, refusal_for_commit(m, i, h, loss != 0 ? loss : EIO, false));
     else if (h->echo || !h->writes)
         fuse_reply_err(req, 0);
     else if (i->buffer == NULL || !i->buffer->dirty || !i->buffer->written || behind_close(m, i))

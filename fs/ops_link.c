@@ -3,6 +3,7 @@
  * follow another mount's changes. */
 #include <errno.h>
 
+#include "fs/echo_local.h"
 #include "fs/misplaced.h"
 #include "fs/mount.h"
 #include "fs/refusal.h"
@@ -40,7 +41,7 @@ static void linked(struct waiting *w, int error)
     }
     w->node = i;
     inode_release(&m->inodes, file);
-    ops_told(m, w->dir, w->name, i);
+    local_made(w, i);
     if (inode_is_dead(&m->inodes, i) || view_stat(m, i, &st) < 0)
         view_stat_dead(i, true, &st);
     ops_reply_entry(m, w->req, i, &st, 0);

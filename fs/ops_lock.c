@@ -266,8 +266,11 @@ static void unlock_done(struct waiting *w, int error)
     /* A release that has failed here is not repeated, because the session or the mount ends. */
     if (op->all || (error == 0 && (op->kind == LOCK_FLOCK || (op->start == 0 && op->end == UINT64_MAX))))
         locks_unmark(m, inode_heir(w->node), op->owner, op->kind, w->lock.last);
-    if (error == 0 && !op->all && fence_unlocked(m, op) && w->lock.commit_error == 0)
-        w->lock.commit_error = EIO;
+    if (error == 0 && !op->all) {
+        const int loss = fence_unlocked(m, op);
+
+        w->lock.commit_error = w->lock.commit_error != 0 ? w->lock.commit_error : loss;
+    }
     if (w->req != NULL)
         fuse_reply_err(w->req, w->lock.commit_error != 0 ? w->lock.commit_error : error == EROFS ? ENOLCK : error);
     if (error == 0 && op->all)

@@ -5,6 +5,7 @@
 
 #include "fs/acl.h"
 #include "fs/condition.h"
+#include "fs/echo_local.h"
 #include "fs/fence.h"
 #include "fs/misplaced.h"
 #include "fs/mount.h"
@@ -98,6 +99,8 @@ void ops_made(struct waiting *w, int error)
 
     if ((error == 0 && behind_wait(w, ops_made)) || try_again(w, error, w->make.go))
         return;
+    if (error != 0 && w->row_seen) /* The name is made, but the kernel raises no event for a call that fails. */
+        local_believed(m, w->dir, w->name, NULL);
     if (error != 0) { /* the cluster says which kind of thing is there, where it is not to be anything */
         wait_fail(w, error == EISDIR ? EEXIST : error);
         return;
@@ -111,7 +114,7 @@ void ops_made(struct waiting *w, int error)
         return;
     }
     w->node = i;
-    ops_told(m, w->dir, w->name, i);
+    local_made(w, i);
     if (inode_is_dead(&m->inodes, i) || view_stat(m, i, &st) < 0)
         view_stat_dead(i, true, &st);
     if (type == S_IFREG && !w->make.closed)
@@ -232,6 +235,8 @@ static void removed(struct waiting *w, int error)
         commit_rest(w->m, w->node);
     if (try_again(w, error, w->cmd.kind == COMMAND_FILE_RMDIR ? rmdir_go : unlink_again))
         return;
+    if (error == 0 && !w->row_seen)
+        local_believed(w->m, w->dir, w->name, NULL);
     fuse_reply_err(w->req, error);
     wait_free(w);
 }
@@ -241,13 +246,10 @@ static void remove_fresh(struct waiting *w)
 {
     struct mount *m = w->m;
     struct inode *i = w->node;
-    struct announced *d = announce_find(&m->announce, w->dir, w->name);
-    const struct seen gone = {0};
 
     nodes_detach(m, i);
     lost_name(m, i);
-    if (d != NULL)
-        announce_tell(&m->announce, &m->inodes, d, &gone);
+    local_believed(m, w->dir, w->name, NULL); /* The file may have hidden one that another node has made. */
     ops_names_changed(m, w->dir);
     fuse_reply_err(w->req, 0);
     wait_free(w);
@@ -406,8 +408,6 @@ static void carried(struct waiting *w, int error)
     i->committing = false;
     if (error == 0) {
         struct inode *there = inode_child(&m->inodes, w->dir2, w->name2);
-        struct announced *d = announce_find(&m->announce, w->dir, w->name);
-        const struct seen gone = {0};
         struct view v;
 
         if (i->fresh && w->dir != w->dir2) /* the cluster has not seen it there */
@@ -424,9 +424,8 @@ static void carried(struct waiting *w, int error)
             error = ENOMEM;
         if (view_name(m, w->dir2, w->name2, &v) < 0 || v.seen.node != i)
             nodes_detach(m, i); /* it came and went while the answer was on its way */
-        if (d != NULL)
-            announce_tell(&m->announce, &m->inodes, d, &gone);
-        ops_told(m, w->dir2, w->name2, i);
+        local_shown(m, w->dir, w->name, NULL);
+        local_shown(m, w->dir2, w->name2, i);
         if (b != NULL && b->changes != w->changes) {
             b->committed = w->changes;
             commit_follow(m, i);
@@ -446,6 +445,37 @@ static void rename_again(struct waiting *w, int error)
         wait_fail(w, error);
     else
         rename_go(w, 0);
+}
+
+/* The kernel reports the move, although the mount has read no row about it. other is held, and gets the old name. */
+static void announce_move(struct waiting *w, struct inode *moved, struct inode *other)
+{
+    local_believed(w->m, w->dir, w->name, NULL); /* This comes first, because an inode is announced under one name. */
+    local_believed(w->m, w->dir2, w->name2, moved);
+    if (other != NULL)
+        local_believed(w->m, w->dir, w->name, other);
+}
+
+/* A rename between two names of one file changes nothing. The kernel has an inode for each name, and reports a move. */
+static void rename_nothing(struct waiting *w, const struct view *to)
+{
+    struct inode *i = nodes_get(w->m, w->dir2, w->name2, &to->seen);
+
+    if (i != NULL) {
+        announce_move(w, i, NULL);
+        inode_release(&w->m->inodes, i);
+    }
+    wait_fail(w, i != NULL ? 0 : ENOMEM);
+}
+
+/* The second inode of an exchange stays until the answer. */
+static void hold_exchanged(struct waiting *w, struct inode *i)
+{
+    if (i != NULL)
+        inode_hold(i);
+    if (w->exchanged != NULL)
+        inode_release(&w->m->inodes, w->exchanged);
+    w->exchanged = i;
 }
 
 static void renamed(struct waiting *w, int error)
@@ -472,6 +502,8 @@ static void renamed(struct waiting *w, int error)
     }
     if (fresh)
         carried(w, error);
+    if (error == 0 && !w->row_seen)
+        announce_move(w, i, w->exchanged);
     fuse_reply_err(w->req, error);
     wait_free(w);
 }
@@ -601,10 +633,12 @@ static void rename_go(struct waiting *w, int error)
         rc = inode_is_dead(&m->inodes, w->dir2) ? -ENOENT : check_rename(w, &from, &to);
     if (asks_if_empty(w, rc, rename_again))
         return;
-    if (rc != 0) {
-        wait_fail(w, rc < 0 ? errno_of(rc) : 0);
+    if (rc > 0)
+        rename_nothing(w, &to);
+    else if (rc < 0)
+        wait_fail(w, errno_of(rc));
+    if (rc != 0)
         return;
-    }
     before = w->node; /* of an earlier turn: it may be the same, and held by nothing else */
     w->node = nodes_get(m, w->dir, w->name, &from.seen);
     if (before != NULL)
@@ -642,6 +676,7 @@ static void rename_go(struct waiting *w, int error)
         return;
     w->loses = to.seen.node != NULL && (w->rename.flags & RENAME_EXCHANGE) == 0 ? to.seen.node->id : 0;
     rc = set_rename(w, &from, &to);
+    hold_exchanged(w, (w->rename.flags & RENAME_EXCHANGE) != 0 ? to.seen.node : NULL);
     if (rc < 0) {
         wait_fail(w, errno_of(rc));
         return;

@@ -21,10 +21,10 @@ struct comparison {
 static int compare_name(void *ctx, struct slice name, const struct view *view)
 {
     struct comparison *c = ctx;
-    const struct inode *child = inode_child(&c->t->m->inodes, c->dir, name);
+    struct inode *child = inode_child(&c->t->m->inodes, c->dir, name);
 
     if (child != NULL && child->buffer != NULL)
-        child->buffer->overtaken = true;
+        commit_overtake(child);
     tail_touch(c->t, c->dir, name, TOUCH_COMPARE);
     return c->t->rc;
 }

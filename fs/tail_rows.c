@@ -267,7 +267,7 @@ static void row_change(struct tail *t, const struct row *row, bool own)
             if (child != NULL && child->fresh && !gone && row->ino == child->ino)
                 child->created = true;
             if (child != NULL && child->buffer != NULL && (!own || row->kind == EVENT_ATTR || !child->committing))
-                child->buffer->overtaken = true; /* also an own attribute, or a truncation by another link, is a newer revision */
+                commit_overtake(child); /* also an own attribute, or a truncation by another link, is a newer revision */
             if (child != NULL && !is_dir)
                 self_tell(m, child, own && !structural, how == TOUCH_CONTENT);
             if (own && (child == NULL || child->type != S_IFDIR || is_dir))

@@ -44,7 +44,7 @@ struct waiting *wait_new(struct mount *m, fuse_req_t req, wait_then then)
 
 void wait_free(struct waiting *w)
 {
-    struct inode *held[] = {w->node, w->dir, w->dir2};
+    struct inode *held[] = {w->node, w->dir, w->dir2, w->exchanged};
 
     end_sending(w);
     w->m->n_closed -= w->closed;
@@ -271,8 +271,10 @@ bool wait_is_own(struct mount *m, int64_t revision, uint64_t session, uint64_t s
     LIST_FOREACH(it, &m->answered) {
         w = LIST_ITEM(it, struct waiting, link);
         /* One that changed nothing was answered with a revision as well: that of somebody else's change. */
-        if (w->cmd.kind != 0 && w->status == STATUS_OK && w->took_revision && w->revision == revision)
+        if (w->cmd.kind != 0 && w->status == STATUS_OK && w->took_revision && w->revision == revision) {
+            w->row_seen = true;
             return true;
+        }
     }
     w = session != 0 ? client_proposer(m->client, session, sequence) : NULL;
     if (w == NULL)
