@@ -118,6 +118,16 @@ static int ask_locked(struct process *p, struct kernel_inode *i, struct fuse_req
     return rc;
 }
 
+/* A request that changes content, or the time of its last change. */
+static int ask_modifying(struct process *p, struct kernel_inode *i, struct fuse_req *r)
+{
+    const int rc = ask_locked(p, i, r);
+
+    if (rc >= 0)
+        mirror_modified(i);
+    return rc;
+}
+
 /* Resolves all components but the last. *ret_dir is set also after an error. */
 static int find_parent(struct process *p, struct kernel_inode *start, const char *path, struct kernel_inode **ret_dir,
                        const char **ret_name)
@@ -207,6 +217,8 @@ static int open_inode(struct call *c, struct kernel_inode *i)
         rc = ask(c->p, i, &r);
     if (rc == 0)
         c->file = new_file(c, i, &r);
+    if (rc == 0 && (c->r.fi.flags & O_TRUNC) != 0)
+        mirror_modified(i);
     return rc;
 }
 
@@ -283,6 +295,8 @@ int sys_close(struct file *f)
 
     release.id = f->inode->id;
     release.fi.lock_owner = f->fi.lock_owner;
+    if ((f->fi.flags & O_ACCMODE) != O_RDONLY)
+        mirror_modified(f->inode);
     kernel_post(f->inode->session, &release);
     dcache_put(f->inode);
     return finish(f->process, rc, "close(%s)", f->path);
@@ -315,7 +329,7 @@ int sys_write(struct file *f, size_t offset, const char *text)
     r.offset = (off_t)offset;
     r.data = text;
     r.size = strlen(text);
-    rc = ask_locked(f->process, f->inode, &r);
+    rc = ask_modifying(f->process, f->inode, &r);
     require(rc < 0 || (size_t)rc == r.size, "a write was short");
     return finish(f->process, rc < 0 ? rc : 0, "write(%s, %zu, '%.40s')", f->path, offset, text);
 }
@@ -342,14 +356,14 @@ int sys_ftruncate(struct file *f, size_t size)
 
     r.flags = FUSE_SET_ATTR_SIZE;
     r.attr.st_size = (off_t)size;
-    return finish(f->process, ask_locked(f->process, f->inode, &r), "ftruncate(%s, %zu)", f->path, size);
+    return finish(f->process, ask_modifying(f->process, f->inode, &r), "ftruncate(%s, %zu)", f->path, size);
 }
 
 int sys_futimens(struct file *f)
 {
     struct fuse_req r = {.opcode = FUSE_SETATTR, .flags = FUSE_SET_ATTR_MTIME | FUSE_SET_ATTR_MTIME_NOW};
 
-    return finish(f->process, ask_locked(f->process, f->inode, &r), "futimens(%s)", f->path);
+    return finish(f->process, ask_modifying(f->process, f->inode, &r), "futimens(%s)", f->path);
 }
 
 static int set_lock(struct file *f, enum lock_call call, bool locks, uint64_t patience_us)
@@ -394,9 +408,9 @@ static int try_on_inode(struct call *c)
     struct kernel_inode *i;
     int rc = find(c->p, c->path, &i);
 
-    if (rc == 0 && i->type == S_IFDIR && r.opcode == FUSE_SETATTR && (r.flags & FUSE_SET_ATTR_SIZE) != 0)
-        rc = -EISDIR;
-    if (rc == 0)
+    if (rc == 0 && r.opcode == FUSE_SETATTR && (r.flags & FUSE_SET_ATTR_SIZE) != 0)
+        rc = i->type == S_IFDIR ? -EISDIR : ask_modifying(c->p, i, &r);
+    else if (rc == 0)
         rc = changes ? ask_locked(c->p, i, &r) : ask(c->p, i, &r);
     if (rc >= 0)
         c->r.attr = r.attr;
@@ -579,9 +593,7 @@ static int rename_found(struct call *c, struct fuse_req *r, struct kernel_inode 
     dcache_move(source, dir2, r->name2);
     if (exchanges)
         dcache_move(target, dir, r->name);
-    /* A rename between two names of one file changes nothing. The kernel has an inode for each name and reports a move all the
-     * same, which the front end does not correct. The mirror is not misled here, so that it can check everything else. */
-    mirror_notify(dir, r->name, exchanges || (target != NULL && target->ino == source->ino));
+    mirror_notify(dir, r->name, exchanges);
     mirror_notify(dir2, r->name2, true);
     return 0;
 }

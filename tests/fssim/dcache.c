@@ -87,6 +87,7 @@ void dcache_move(struct kernel_inode *i, struct kernel_inode *dir, const char *n
     if (other == i)
         return;
     i->parent = dcache_get(dir);
+    i->watcher = dir->mirror;
     snprintf(i->name, sizeof(i->name), "%s", name);
     if (other != NULL)
         dcache_drop(other);

@@ -26,6 +26,7 @@ struct kernel_inode {
     struct kernel_inode *parent; /* of its entry, which has a reference to both; NULL: it has no entry */
     char name[NAME_BYTES];
     struct mirror *mirror;       /* the watcher of a directory, or NULL */
+    struct mirror *watcher;      /* that of the directory of its last entry. An open file keeps an entry that was dropped. */
 };
 
 struct dcache *dcache_new(struct fuse_session *s);

@@ -2,6 +2,7 @@
 #include "tests/fssim/mutants.h"
 
 #include "fs/condition.h"
+#include "fs/echo_local.h"
 #include "fs/fence.h"
 #include "fs/refusal.h"
 #include "fs/tail.h"
@@ -13,7 +14,8 @@
     X(condition_ends_with_file, swap) X(condition_ends_with_name, swap) X(truncate_ignores_condition, swap)      \
     X(rename_overwrites_log, log) X(truncate_held_back, log) X(append_twice_at_stop, log)                        \
     X(reader_sees_unplaced_lines, log) X(second_open_is_stale, replace) X(new_log_follows_rotated_one, log)       \
-    X(compaction_hides_rename, blocks) X(held_file_compacted, replace)
+    X(compaction_hides_rename, blocks) X(held_file_compacted, replace)                                       \
+    X(buffer_hides_later_commit, note) X(kernel_reports_unnoticed, random) X(content_dropped_silently, replace)
 
 #define MUTANT_ENUM(name, scene) MUTANT_##name,
 #define MUTANT_ENTRY(name, scene) {#name, #scene},
@@ -46,9 +48,11 @@ int64_t __wrap_fence_of_caller(struct mount *m, fuse_req_t req)
 }
 
 WRAPS(fence_unlocked);
-bool __wrap_fence_unlocked(struct mount *m, const struct lock_op *op)
+int __wrap_fence_unlocked(struct mount *m, const struct lock_op *op)
 {
-    return __real_fence_unlocked(m, op) && !IS(unlock_hides_loss);
+    const int error = __real_fence_unlocked(m, op);
+
+    return IS(unlock_hides_loss) ? 0 : error;
 }
 
 /* Only an unlock asks without a handle. */
@@ -173,4 +177,28 @@ WRAPS(kept_add);
 void __wrap_kept_add(struct mount *m, struct inode *i, struct slice key, int64_t revision, int64_t at)
 {
     __real_kept_add(m, i, key, revision, IS(held_file_compacted) ? revision : at);
+}
+
+/* ---- readers and watchers beside local changes ---- */
+
+WRAPS(commit_is_contended);
+bool __wrap_commit_is_contended(const struct inode *i)
+{
+    return !IS(buffer_hides_later_commit) && __real_commit_is_contended(i);
+}
+
+WRAPS(local_believed);
+void __wrap_local_believed(struct mount *m, struct inode *dir, struct slice name, struct inode *i)
+{
+    if (IS(kernel_reports_unnoticed))
+        local_shown(m, dir, name, i);
+    else
+        __real_local_believed(m, dir, name, i);
+}
+
+WRAPS(local_dropped);
+void __wrap_local_dropped(struct mount *m, struct inode *i)
+{
+    if (!IS(content_dropped_silently))
+        __real_local_dropped(m, i);
 }

@@ -22,7 +22,7 @@ struct program {
 };
 
 static const struct scene *const scenes[] = {&log_scene, &log_scene, &replace_scene, &swap_scene, &ledger_scene, &blocks_scene,
-                                             &queue_scene, &random_scene};
+                                             &queue_scene, &note_scene, &random_scene};
 static struct stage stages[STAGES_MAX];
 static size_t n_stages;
 static unsigned n_running;
@@ -151,6 +151,11 @@ size_t committed_list(const struct scene *s, const struct committed_file **ret_f
 
 static void tell_scenes(const struct change *change)
 {
+    const struct command *c = change->command;
+    struct committed_file linked;
+
+    if (c->kind == COMMAND_FILE_RENAME && (c->file.flags & FILE_LINK) != 0 && read_key(c->file.path2, &linked))
+        mirror_exempt(linked.ino);
     for (size_t i = 0; i < n_stages; i++)
         if (stages[i].ready && stages[i].scene->changed != NULL)
             stages[i].scene->changed(change);
@@ -291,12 +296,21 @@ static void start_watchers(struct stage *stage)
     }
 }
 
-/* A watch ends with its mount. A new file whose content is lost raises no event when it disappears. */
+/* A watch ends with its mount. */
 static void check_watchers(const struct stage *stage)
 {
     for (int i = 0; i < MACHINES; i++)
-        if (stage->watchers[i] != NULL && is_untroubled(stage->watchers[i]))
+        if (stage->watchers[i] != NULL && (machines[i].troubles & TROUBLE_STOPPED) == 0)
             mirror_check(stage->scene, stage->watchers[i]);
+}
+
+static bool is_any_watcher_busy(void)
+{
+    for (size_t s = 0; s < n_stages; s++)
+        for (int i = 0; i < MACHINES; i++)
+            if (stages[s].watchers[i] != NULL && mirror_is_busy(stages[s].watchers[i]))
+                return true;
+    return false;
 }
 
 /* Once all is quiet, each mount shows exactly what is committed. */
@@ -371,6 +385,11 @@ void scenes_play(const char *store_directory, const char *only)
     note("all programs and faults have ended");
     task_sleep(100 * MS); /* for the last RELEASE */
     wait_until_idle();
+    while (is_any_watcher_busy()) {
+        require(now_us() < PLAY_MAX_US, "a watcher cannot read a file");
+        task_sleep(100 * MS);
+        wait_until_idle();
+    }
     for (size_t s = 0; s < n_stages; s++) {
         if (stages[s].scene->end != NULL)
             stages[s].scene->end();

@@ -22,7 +22,7 @@ struct scene {
     void (*end)(void);                         /* checks it after all programs and commits have ended; may be NULL */
 };
 
-extern const struct scene log_scene, replace_scene, swap_scene, ledger_scene, blocks_scene, queue_scene, random_scene;
+extern const struct scene log_scene, replace_scene, swap_scene, ledger_scene, blocks_scene, queue_scene, note_scene, random_scene;
 
 struct committed_file {
     char name[NAME_BYTES];

@@ -23,7 +23,8 @@
     X(calls_repeated) X(calls_timed_out) X(calls_interrupted) X(compactions_overtaking) X(leases_expired) X(mounts_stopped) \
     X(mounts_killed) X(changes_echoed) X(lines_acknowledged) X(lines_followed) X(logs_rotated) X(logs_truncated)            \
     X(files_replaced) X(held_files_opened) X(writes_refused_early) X(conditions_met) X(conditions_failed)                   \
-    X(transactions_done) X(locks_lost) X(blocks_acknowledged) X(items_claimed) X(mirrors_compared)
+    X(transactions_done) X(locks_lost) X(blocks_acknowledged) X(items_claimed) X(mirrors_compared) X(copies_compared) \
+    X(notes_read)
 
 enum situation {
 #define SITUATION_ENUM(name) MET_##name,
