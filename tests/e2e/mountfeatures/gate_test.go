@@ -76,6 +76,32 @@ type gates struct {
 	proposals, barriers, results, answers gate
 	ended                                 atomic.Bool  // The mount has closed its line, and all its frames have been passed on.
 	questions                             atomic.Int32 // proposals and barriers so far
+	late                                  gate         // Other frames overtake the results that wait here.
+	postpones                             atomic.Bool
+}
+
+// postponeResults holds the results of proposals back, and nothing else, until the function that it returns is called.
+func (line *gates) postponeResults() (deliver func()) {
+	deliver = line.late.shut()
+	line.postpones.Store(true)
+	return deliver
+}
+
+// postponing is the connection to a mount. Each write is one frame.
+type postponing struct {
+	net.Conn
+	line *gates
+}
+
+func (p postponing) Write(frame []byte) (int, error) {
+	if frame[4] != proposedFrame || !p.line.postpones.Load() {
+		return p.Conn.Write(frame)
+	}
+	go func() {
+		p.line.late.pass()
+		p.Conn.Write(frame)
+	}()
+	return len(frame), nil
 }
 
 func mountBehindGates(t *testing.T, n *cluster.Node, options string) (dir string, line *gates) {
@@ -110,7 +136,7 @@ func mountBehindGates(t *testing.T, n *cluster.Node, options string) (dir string
 				}
 			})
 		}()
-		carry(node, front, func(frameType byte) {
+		carry(node, postponing{front, line}, func(frameType byte) {
 			if frameType == proposedFrame {
 				line.results.pass()
 			}
