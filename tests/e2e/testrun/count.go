@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// counts are the sums of all tests, and the names of those that failed.
+// counts are the sums of all tests, and the names and causes of those that failed.
 type counts struct {
 	passed, failed, skipped int
 	failures                []string
@@ -20,7 +20,23 @@ type counts struct {
 func (c *counts) fail(name, output string) {
 	c.failed++
 	fmt.Printf("fail %s\n%s", name, output)
-	c.failures = append(c.failures, name)
+	c.failures = append(c.failures, name+"\n"+cause(output))
+}
+
+// cause returns what a failed test said before the logs of its nodes. The sums repeat it, because the end of a long output is often all that
+// is kept.
+func cause(output string) string {
+	const most = 12
+	var lines []string
+	for _, line := range strings.Split(output, "\n") {
+		if strings.Contains(line, ": ---- log of ") {
+			break
+		}
+		if line != "" && !strings.HasPrefix(line, "=== ") && !strings.HasPrefix(line, "--- ") {
+			lines = append(lines, fmt.Sprintf("  | %.300s\n", strings.TrimSpace(line)))
+		}
+	}
+	return strings.Join(lines[max(0, len(lines)-most):], "")
 }
 
 func (c *counts) add(t *tally) {
@@ -29,8 +45,8 @@ func (c *counts) add(t *tally) {
 }
 
 func (c *counts) print() {
-	for _, name := range c.failures {
-		fmt.Println("failed:", name)
+	for _, failure := range c.failures {
+		fmt.Print("failed: ", failure)
 	}
 	fmt.Printf("%d passed, %d failed, %d skipped\n", c.passed, c.failed, c.skipped)
 }
