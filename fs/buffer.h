@@ -77,6 +77,7 @@ struct buffer {
     size_t appended_sent;    /* of these, in the commit under way */
     bool overtaken;          /* another node has committed the file since that */
     bool never_parts;        /* the cluster has refused what was written without the rest */
+    bool withheld;           /* A reader has not got the appended lines, because their commit had failed. */
     uint64_t overtaken_ms;   /* since then each commit found another one before it; 0: none did */
     unsigned misplaced;      /* commits in a row that did not find the file (misplaced.h) */
     uint64_t changes;   /* counts up, so that a commit knows whether more was written meanwhile */

@@ -167,7 +167,7 @@ static void drop_if_over(struct mount *m, struct inode *i)
     if (i->buffer == NULL || i->n_writers != 0 || i->committing)
         return;
     if (i->buffer->unwanted)
-        local_dropped(m, i);
+        local_outdated(m, i);
     if (inode_is_dead(&m->inodes, i) || !i->buffer->dirty || i->buffer->unwanted)
         commit_drop_buffer(i);
 }
@@ -177,9 +177,11 @@ static void drop_if_over(struct mount *m, struct inode *i)
 static void discard(struct mount *m, struct inode *i, int error)
 {
     refusal_fail_handles(i, error, false);
-    local_dropped(m, i);
-    if (i->fresh)
+    local_outdated(m, i);
+    if (i->fresh) {
         nodes_detach(m, i);
+        kept_empty(m, i);
+    }
     commit_drop_buffer(i);
 }
 
@@ -203,7 +205,7 @@ static void discard_fenced(struct mount *m, struct inode *i)
         flags |= REFUSAL_STOPS_WRITER;
     if (b->doubt.number.sequence == 0 && buffer_remove_fenced(b)) {
         refusal_fail_handles(i, EIO, true);
-        local_dropped(m, i);
+        local_outdated(m, i);
         cached_pages_end(m, i, NULL);
         return;
     }
@@ -264,7 +266,8 @@ static void failed(struct mount *m, struct inode *i, int error, const struct wai
 
     if (b == NULL)
         return;
-    is_final = (is_unmet && !is_dead) || c->abandoned || (i->n_writers == 0 && !b->closed);
+    is_final = (is_unmet && !is_dead) || c->abandoned || (i->n_writers == 0 && !b->closed) ||
+               (m->stopping && !is_away && error != EAGAIN); /* A mount that stops would send it again without a pause. */
     if (b->reported != b->changes && (is_final || !is_away || c->behind))
         flags |= REFUSAL_UNREPORTED;
     if (c->behind && !is_dead)
@@ -495,7 +498,7 @@ static void adopt(struct mount *m, struct inode *i)
         rc = view_at(m, m->read, &p, &v);
     name_place_fini(&p);
     if (rc == 0 && v.seen.type != 0 && !nodes_adopt(m, i, &v)) {
-        local_dropped(m, i);
+        local_outdated(m, i);
         nodes_detach(m, i);
     }
 }
@@ -675,7 +678,7 @@ static void detach_if_replaced(struct mount *m, struct inode *i)
     struct view v;
 
     if (!inode_is_dead(&m->inodes, i) && view_name(m, i->parent, i->name, &v) == 0 && v.seen.node != i) {
-        local_dropped(m, i);
+        local_outdated(m, i);
         nodes_detach(m, i);
     }
 }
@@ -693,6 +696,10 @@ static void succeeded(struct waiting *c)
     if (condition != NULL)
         condition_end(m, condition);
     refusal_clear(m, i);
+    if (b != NULL && b->withheld) {
+        b->withheld = false;
+        local_outdated(m, i);
+    }
     if (c->cmd.kind != COMMAND_PUT && c->result_ino != 0 && !inode_is_dead(&m->inodes, i))
         inode_renumber(&m->inodes, i, c->result_ino);
     if (was_fresh && c->cmd.kind != COMMAND_PUT && c->revision <= m->revision)
@@ -726,6 +733,8 @@ static void ended(struct waiting *c, int error)
     } else if (inode_is_dead(&m->inodes, i) && i->unlinked_here && c->commit.condition == 0) {
         error = 0; /* written to a file that has no name any more: gone with its last handle */
     } else {
+        if (i->fresh && i->buffer != NULL && !i->buffer->creating) /* Another node may have made the file meanwhile. */
+            adopt(m, i);
         failed(m, i, error, c);
     }
     if (i->buffer != NULL && buffer_is_overtaken(i->buffer))
@@ -744,7 +753,7 @@ void commit_ended(struct mount *m, struct inode *i, int error)
     discard_fenced(m, i);
     if (!is_undecided(i)) {
         if (i->told_early) /* Watchers have looked at the buffer, and have to look again. */
-            local_dropped(m, i);
+            local_outdated(m, i);
         i->contended = i->told_early = false;
     }
     list_take(&i->commit_waiters, &round);

@@ -44,6 +44,8 @@ struct condition *condition_of(const struct mount *m, const struct inode *i)
         c = c->next;
     if (c != NULL || m->conditions == NULL)
         return c;
+    if (i->parent == NULL)
+        return condition_numbered(m, i->condition);
     name_place_init(&p);
     if (view_place(m, i, &p) == 0 && p.kind == NAME_NODE)
         c = condition_of_key(m, bytes_slice(&p.key));

@@ -53,7 +53,7 @@ void local_made(struct waiting *w, struct inode *i)
         local_believed(w->m, w->dir, w->name, i);
 }
 
-void local_dropped(struct mount *m, struct inode *i)
+void local_outdated(struct mount *m, struct inode *i)
 {
     const struct seen seen = seen_of(i);
     struct announced *d = !inode_is_dead(&m->inodes, i) ? record_behind(m, i->parent, i->name, &seen) : NULL;

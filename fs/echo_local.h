@@ -20,7 +20,7 @@ void local_shown(struct mount *m, struct inode *dir, struct slice name, struct i
 void local_believed(struct mount *m, struct inode *dir, struct slice name, struct inode *i);
 /* The request has made w->name as that inode, and is answered with success. */
 void local_made(struct waiting *w, struct inode *i);
-/* Watchers may have read what was written to the file here, and that is about to be dropped, perhaps with the file itself. */
-void local_dropped(struct mount *m, struct inode *i);
+/* What watchers may have read of the file changes without an event of the kernel, or the file is about to lose its name. */
+void local_outdated(struct mount *m, struct inode *i);
 
 #endif

@@ -111,6 +111,7 @@ void announce_tell(struct announce *a, struct inode_table *t, struct announced *
 
     if (keep != NULL)
         inode_hold(keep);
+    d->misled = d->misled && seen_same(&d->told, told);
     leave_node(t, d);
     take_node(d, told);
     d->glimpsed = (struct seen){0};
@@ -122,7 +123,11 @@ void announce_glimpse(struct announce *a, const struct inode *dir, struct slice 
 {
     struct announced *d = dir->n_announced != 0 ? announce_find(a, dir, name) : NULL;
 
-    if (d != NULL && d->told.type == 0 && found->type != S_IFDIR)
+    if (d == NULL || seen_same(&d->told, found))
+        return;
+    if (d->told.type != 0)
+        d->misled = true;
+    else if (found->type != S_IFDIR)
         d->glimpsed = (struct seen){.type = found->type, .ino = found->ino};
 }
 

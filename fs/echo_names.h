@@ -33,6 +33,7 @@ struct announced {
     struct slice name;        /* owned */
     struct seen told;         /* announced */
     struct seen glimpsed;     /* a file that a user has found there since the name was announced as absent; without its node */
+    bool misled;              /* A user has found nothing there, or another file, since the name was announced. */
     bool content, attributes; /* changed since told */
     bool behind;              /* what it is now is not what its steps lead to (echo_steps.h) */
     unsigned steps;           /* that are to be taken first; then it is in no queue */
@@ -60,7 +61,7 @@ struct announced *announce_find(const struct announce *a, const struct inode *di
 struct announced *announce_add(struct announce *a, struct inode *dir, struct slice name, const struct seen *told);
 /* Watchers have been told something else now. */
 void announce_tell(struct announce *a, struct inode_table *t, struct announced *d, const struct seen *told);
-/* A user has looked the name up and found that. */
+/* A user has looked the name up and found that, which can be nothing. */
 void announce_glimpse(struct announce *a, const struct inode *dir, struct slice name, const struct seen *found);
 void announce_drop(struct announce *a, struct inode_table *t, struct announced *d);
 /* Not to be tried before a moment. */

@@ -182,6 +182,8 @@ static int choose(struct mount *m, struct announced *d, struct choice *c)
         announce_tell(&m->announce, &m->inodes, d, &glimpsed);
     }
     if (seen_same(&d->told, &c->now.seen)) {
+        d->content = d->content || (d->misled && d->told.type == S_IFREG); /* A watcher must learn that the file is back. */
+        d->misled = false;
         if (c->now.seen.type == 0 || (!d->content && !d->attributes))
             return 0;
         c->verb = d->content ? ECHO_MODIFY : ECHO_CHMOD;

@@ -201,6 +201,16 @@ struct inode *heir_of(struct mount *m, struct inode *i)
     return i;
 }
 
+struct inode *heir_awaited(const struct mount *m, const struct inode *i)
+{
+    struct inode *other = NULL;
+
+    while (m->opt.user == NULL && (other = inode_same_file(&m->inodes, i->ino, other)) != NULL)
+        if (other != i && other->parent == NULL && other->committing)
+            return other;
+    return NULL;
+}
+
 bool heir_gives_name(struct mount *m, struct inode *i)
 {
     struct search s = {.m = m, .type = i->type, .ino = i->ino};

@@ -91,6 +91,7 @@ struct inode {
     struct list commit_waiters; /* struct waiting: want the commit under way to end */
     int64_t own_rev;      /* of the last commit made here */
     struct refusal *refusal; /* of a commit that has failed; then the node is held */
+    uint64_t condition;   /* of a dead file: the number of the condition that applied to its name, or 0 */
     uint64_t lock_token;  /* of the last lock granted to this mount; 0: none */
     struct list locks;    /* struct lock_mark */
     bool lock_lost;       /* the session in which it was locked is over: no writes before all handles are closed */

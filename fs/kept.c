@@ -23,6 +23,13 @@ void kept_add(struct mount *m, struct inode *i, struct slice key, int64_t revisi
     list_push_back(&m->inodes.kept, &i->kept);
 }
 
+void kept_empty(struct mount *m, struct inode *i)
+{
+    kept_add(m, i, slice_from_str(""), 1, 0);
+    if (i->kept_key.data != NULL && i->kept_content.data == NULL)
+        i->kept_content = slice_make(malloc(1), 0);
+}
+
 static bool is_open(const struct inode *i)
 {
     return i->n_handles != 0 || i->n_opened != 0;

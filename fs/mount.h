@@ -194,6 +194,8 @@ void nodes_detach(struct mount *m, struct inode *i);
 /* The node that stands for i: itself, or, if it is a file with other names, that of the name by which it is in use here. If it
  * has lost its own, that of another one. NULL for NULL. */
 struct inode *heir_of(struct mount *m, struct inode *i);
+/* Returns a node of the same file that has lost its name and gets an heir when its commit has ended, or NULL. */
+struct inode *heir_awaited(const struct mount *m, const struct inode *i);
 /* A dead socket or FIFO that has another name gets that, in place of the node that had it. False: it is something else, or has
  * no other name. */
 bool heir_gives_name(struct mount *m, struct inode *i);
@@ -269,6 +271,8 @@ void stale_end(struct mount *m, fuse_req_t req);
 
 /* The file has died. Its content is of the given revision, and the key still has it at revision at. */
 void kept_add(struct mount *m, struct inode *i, struct slice key, int64_t revision, int64_t at);
+/* A new file has died with its content discarded. Who has just looked it up finds it empty. */
+void kept_empty(struct mount *m, struct inode *i);
 /* What was written to a dead file becomes its content when nobody writes to it any more, before its buffer goes. */
 void kept_written(struct mount *m, struct inode *i);
 /* -ESTALE: it is not to be had any more. */

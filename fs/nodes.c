@@ -2,6 +2,7 @@
 #include <errno.h>
 #include <time.h>
 
+#include "fs/condition.h"
 #include "fs/tail.h"
 
 int64_t mount_now_ns(void)
@@ -86,11 +87,14 @@ void nodes_detach(struct mount *m, struct inode *i)
     struct name_place p;
     struct slice content;
     struct arena arena;
+    const struct condition *condition;
     struct view v;
     int rc;
 
     if (i->parent == NULL)
         return;
+    condition = condition_of(m, i);
+    i->condition = condition != NULL ? condition->number : 0;
     cached_end_below(m, i);
     arena_init(&arena);
     name_place_init(&p);

@@ -264,6 +264,7 @@ static void reply_absent(struct waiting *w)
 {
     struct mount *m = w->m;
 
+    announce_glimpse(&m->announce, w->dir, w->name, &(struct seen){0});
     stale_looked_up(m, w->req, w->name, NULL);
     walk_looked_up(m, w->req, NULL, true);
     if (walk_is_outdated(m, w->req, w->dir))

@@ -276,7 +276,7 @@ void ops_setattr(fuse_req_t req, fuse_ino_t id, struct stat *attr, int to_set, s
         rc = fence_is_lost(m, fence_of_caller(m, req)) ? -EIO : -commit_possible(m);
     if (rc == 0 && (a.has & ATTR_SIZE) != 0 && (fi != NULL || i->buffer != NULL || condition_of(m, i) != NULL)) {
         /* No close() follows truncate(2). */
-        commits = (fi == NULL || admit_is_log(i)) && !inode_is_dead(&m->inodes, i);
+        commits = inode_is_dead(&m->inodes, i) ? fi == NULL && condition_of(m, i) != NULL : fi == NULL || admit_is_log(i);
         rc = truncate_buffer(m, req, i, h, a.size);
         a.has &= ~(uint32_t)ATTR_SIZE;
         to_set &= ~FUSE_SET_ATTR_SIZE;

@@ -309,6 +309,20 @@ static bool shows_both_later(struct waiting *w, struct inode *i)
            commit_busy(w, i, open_committed);
 }
 
+static void open_inherited(struct waiting *w, int error)
+{
+    (void)error; /* The writer is told. */
+    open_go(w, 0);
+}
+
+/* What is being committed under a name that is gone passes to another name afterwards. It must not follow newer writes there. */
+static bool inherits_later(struct waiting *w)
+{
+    struct inode *former = heir_awaited(w->m, w->node);
+
+    return former != NULL && commit_busy(w, former, open_inherited);
+}
+
 static void open_go(struct waiting *w, int error)
 {
     struct mount *m = w->m;
@@ -337,7 +351,7 @@ static void open_go(struct waiting *w, int error)
         wait_fail(w, error == ETIMEDOUT && w->for_write && m->leaderless_since_ms != 0 ? EROFS : error);
         return;
     }
-    if (!w->open.held && empties_later(w, heir_of(m, w->node), open_go))
+    if (!w->open.held && (inherits_later(w) || empties_later(w, heir_of(m, w->node), open_go)))
         return;
     if (!w->open.held && truncates_alone(w, heir_of(m, w->node))) {
         truncate_alone(w, heir_of(m, w->node), open_go);
@@ -808,6 +822,8 @@ static void read_placed(struct waiting *w, int error)
         wait_fail(w, ETIMEDOUT);
         return;
     }
+    if (error != 0 && size < w->read.size)
+        handle_of(&w->fi)->node->buffer->withheld = true;
     read_handle(m, w->req, size, w->read.offset, &w->fi);
     wait_free(w);
 }
