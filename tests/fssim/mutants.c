@@ -196,9 +196,9 @@ void __wrap_local_believed(struct mount *m, struct inode *dir, struct slice name
         __real_local_believed(m, dir, name, i);
 }
 
-WRAPS(local_dropped);
-void __wrap_local_dropped(struct mount *m, struct inode *i)
+WRAPS(local_outdated);
+void __wrap_local_outdated(struct mount *m, struct inode *i)
 {
     if (!IS(content_dropped_silently))
-        __real_local_dropped(m, i);
+        __real_local_outdated(m, i);
 }

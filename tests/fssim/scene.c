@@ -353,6 +353,19 @@ static void wait_until_idle(void)
     }
 }
 
+/* The last commit of one machine gives work to the others and to their watchers. */
+static void wait_until_quiet(void)
+{
+    int64_t revision;
+
+    do {
+        require(now_us() < PLAY_MAX_US, "the mounts or their watchers do not come to rest");
+        revision = store_read_revision(cluster_newest());
+        task_sleep(300 * MS); /* for the last RELEASE, and for the log to reach each node */
+        wait_until_idle();
+    } while (revision != store_read_revision(cluster_newest()) || is_any_watcher_busy());
+}
+
 static void run_faults(void *ended)
 {
     faults_inject(&playing);
@@ -383,13 +396,7 @@ void scenes_play(const char *store_directory, const char *only)
         task_wait_until(PLAY_MAX_US);
     }
     note("all programs and faults have ended");
-    task_sleep(100 * MS); /* for the last RELEASE */
-    wait_until_idle();
-    while (is_any_watcher_busy()) {
-        require(now_us() < PLAY_MAX_US, "a watcher cannot read a file");
-        task_sleep(100 * MS);
-        wait_until_idle();
-    }
+    wait_until_quiet();
     for (size_t s = 0; s < n_stages; s++) {
         if (stages[s].scene->end != NULL)
             stages[s].scene->end();
