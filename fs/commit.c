@@ -503,6 +503,16 @@ static void adopt(struct mount *m, struct inode *i)
     }
 }
 
+/* A command has not created the new file. Another node may have made it while that command was under way. */
+static void adopt_if_made(struct mount *m, struct inode *i)
+{
+    if (!i->fresh || i->buffer == NULL || i->buffer->creating)
+        return;
+    adopt(m, i);
+    if (i->buffer != NULL && buffer_is_overtaken(i->buffer))
+        commit_follow(m, i);
+}
+
 /* A new file was made elsewhere too. This mount has read so far now: it is that one, if all who have it open here may open that
  * one; and what was written is committed to it, unless it is nothing. */
 static void adopted(struct waiting *c, int error)
@@ -522,6 +532,8 @@ static void adopted(struct waiting *c, int error)
         commit_follow(m, i);
     if (error == 0 && c->behind)
         commit_launch_behind(m, i, c->number); /* It keeps its place among the files that were closed. */
+    else if (error == 0 && !list_empty(&i->appending) && !inode_is_dead(&m->inodes, i))
+        launch(m, i, 0); /* Appended lines do not wait for their timer a second time. */
     commit_ended(m, i, error);
     commit_rest(m, i);
     wait_free(c);
@@ -629,6 +641,15 @@ static bool is_in_doubt(const struct waiting *c, int error)
     return error != 0 && c->doubt.sequence != 0 && (c->cmd.kind == COMMAND_FILE_WRITE || c->cmd.kind == COMMAND_FILE_APPEND);
 }
 
+void commit_doubt(const struct waiting *c)
+{
+    struct buffer *b = c->node->buffer;
+
+    b->doubt = (struct doubt){.number = c->doubt, .changes = c->changes, .condition = c->commit.condition,
+                              .cmd = {.kind = c->cmd.kind, .file = {.flags = c->cmd.file.flags, .attrs = c->cmd.file.attrs}}};
+    b->creating = c->node->fresh;
+}
+
 /* The file has a name, though the command did not find it or its directory. That may have moved back since. */
 static bool is_misplaced(struct waiting *c, struct buffer *b, int error)
 {
@@ -644,8 +665,7 @@ static void commit_done(struct waiting *c, int error)
     if (c->row_seen || c->took_revision)
         error = 0; /* The wait has ended early, but the command has taken effect and must not be sent again. */
     if (b != NULL && is_in_doubt(c, error)) {
-        b->doubt = (struct doubt){.number = c->doubt, .changes = c->changes, .condition = c->commit.condition,
-                                  .cmd = {.kind = c->cmd.kind, .file = {.flags = c->cmd.file.flags, .attrs = c->cmd.file.attrs}}};
+        commit_doubt(c);
         ended(c, error);
         return;
     }
@@ -733,8 +753,7 @@ static void ended(struct waiting *c, int error)
     } else if (inode_is_dead(&m->inodes, i) && i->unlinked_here && c->commit.condition == 0) {
         error = 0; /* written to a file that has no name any more: gone with its last handle */
     } else {
-        if (i->fresh && i->buffer != NULL && !i->buffer->creating) /* Another node may have made the file meanwhile. */
-            adopt(m, i);
+        adopt_if_made(m, i);
         failed(m, i, error, c);
     }
     if (i->buffer != NULL && buffer_is_overtaken(i->buffer))
@@ -750,6 +769,7 @@ void commit_ended(struct mount *m, struct inode *i, int error)
 {
     struct list round;
 
+    adopt_if_made(m, i);
     discard_fenced(m, i);
     if (!is_undecided(i)) {
         if (i->told_early) /* Watchers have looked at the buffer, and have to look again. */

@@ -177,6 +177,18 @@ static struct inode *in_use(struct mount *m, struct inode *i)
     return i;
 }
 
+/* Returns a node that has a name of the same file, held, or NULL. The store forgets the last name of a file when it is exchanged. */
+static struct inode *known_name(const struct mount *m, const struct inode *i)
+{
+    struct inode *other = NULL;
+
+    while ((other = inode_same_file(&m->inodes, i->ino, other)) != NULL && (other->fresh || inode_is_dead(&m->inodes, other)))
+        ;
+    if (other != NULL)
+        inode_hold(other);
+    return other;
+}
+
 struct inode *heir_of(struct mount *m, struct inode *i)
 {
     struct search s = {.m = m, .type = S_IFREG};
@@ -187,7 +199,9 @@ struct inode *heir_of(struct mount *m, struct inode *i)
     if (!wants_heir(i))
         return i;
     s.ino = i->ino;
-    if (store_link_names(m->read, i->ino, try_name, &s) < 0 || s.found == NULL || s.found == i) {
+    if (store_link_names(m->read, i->ino, try_name, &s) == 0 && s.found == NULL)
+        s.found = known_name(m, i);
+    if (s.found == NULL || s.found == i) {
         i->heirless = true;
     } else {
         struct inode *heir = in_use(m, s.found);

@@ -454,6 +454,8 @@ void commit_start(struct waiting *w, struct inode *i);
 void commit_quietly(struct mount *m, struct inode *i);
 /* Goes on in w->again when no proposal with the node's content is under way any more; true: later. */
 bool commit_busy(struct waiting *w, struct inode *i, wait_then again);
+/* The command of c has carried the buffer of c->node and has got no answer. The next commit first asks for its outcome. */
+void commit_doubt(const struct waiting *c);
 /* What stood for a commit of the node (a rename that carried its content) has ended. */
 void commit_ended(struct mount *m, struct inode *i, int error);
 /* Lines were appended. */

@@ -406,6 +406,8 @@ static void carried(struct waiting *w, int error)
     struct buffer *b = i->buffer;
 
     i->committing = false;
+    if (error != 0 && w->doubt.sequence != 0 && b != NULL)
+        commit_doubt(w);
     if (error == 0) {
         struct inode *there = inode_child(&m->inodes, w->dir2, w->name2);
         struct view v;
@@ -483,6 +485,8 @@ static void renamed(struct waiting *w, int error)
     bool fresh = (w->cmd.file.flags & FILE_WITH_VALUE) != 0;
     struct inode *i = w->node;
 
+    if (fresh && i->buffer != NULL)
+        i->buffer->creating = false;
     if (error == ESTALE || error == ENOENT) {
         if (fresh) { /* who waits for what would have been a commit looks anew, and so does this */
             w->rename.overtaken = (w->cmd.file.flags & FILE_EXPECT_REV) != 0;
@@ -681,8 +685,10 @@ static void rename_go(struct waiting *w, int error)
         wait_fail(w, errno_of(rc));
         return;
     }
-    if ((w->cmd.file.flags & FILE_WITH_VALUE) != 0)
+    if ((w->cmd.file.flags & FILE_WITH_VALUE) != 0) {
         w->node->committing = true;
+        w->node->buffer->creating = w->node->fresh; /* It must not become a file that gets the old name afterwards. */
+    }
     w->then = renamed;
     wait_propose(w);
 }

@@ -408,7 +408,13 @@ static void rename_known(struct tail *t, const struct row *row, bool own, struct
         if (exchange)
             tail_tell_own(t, dir, name, &back);
     }
+    if (own && node != NULL && node->buffer != NULL)
+        node->buffer->creating = false; /* A new file has met another node's under the old name, and is that file now. */
     move_node(t, node, dir2, name2, exchange);
+    if (exchange && node == NULL && there != NULL) { /* The first file is newer than the snapshot that users have seen. */
+        move_node(t, there, dir, name, false);
+        tail_note(t, dir, name);
+    }
     /* Without events tail_touch() skips a name that has no node. The node that has it now may be of a file that was replaced. */
     if (m->opt.no_events && node != NULL)
         tail_note(t, dir2, name2);

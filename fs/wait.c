@@ -264,6 +264,17 @@ void wait_propose(struct waiting *w)
         set_answered(w, STATUS_FENCED, 0);
 }
 
+/* Returns whether watchers learn of the row from a call on this mount. They do not if it is a rename whose request has timed out,
+ * or the commit of a new file that they have seen replaced. */
+static bool see_row(struct waiting *w, int64_t revision)
+{
+    w->row_seen = true;
+    w->revision = revision;
+    if (w->req != NULL)
+        return true;
+    return w->cmd.kind != COMMAND_FILE_RENAME && (w->node == NULL || !inode_is_dead(&w->m->inodes, w->node));
+}
+
 bool wait_is_own(struct mount *m, int64_t revision, uint64_t session, uint64_t sequence)
 {
     struct waiting *w;
@@ -271,17 +282,11 @@ bool wait_is_own(struct mount *m, int64_t revision, uint64_t session, uint64_t s
     LIST_FOREACH(it, &m->answered) {
         w = LIST_ITEM(it, struct waiting, link);
         /* One that changed nothing was answered with a revision as well: that of somebody else's change. */
-        if (w->cmd.kind != 0 && w->status == STATUS_OK && w->took_revision && w->revision == revision) {
-            w->row_seen = true;
-            return true;
-        }
+        if (w->cmd.kind != 0 && w->status == STATUS_OK && w->took_revision && w->revision == revision)
+            return see_row(w, revision);
     }
     w = session != 0 ? client_proposer(m->client, session, sequence) : NULL;
-    if (w == NULL)
-        return false;
-    w->row_seen = true;
-    w->revision = revision;
-    return true;
+    return w != NULL && see_row(w, revision);
 }
 
 bool wait_has_succeeded(const struct waiting *w)
