@@ -149,6 +149,20 @@ size_t committed_list(const struct scene *s, const struct committed_file **ret_f
     return l.count;
 }
 
+/* A creation that was sent twice leaves two files with one inode number. */
+static void check_numbers(const struct scene *s)
+{
+    const struct committed_file *files;
+    const size_t n = committed_list(s, &files);
+    uint64_t links;
+
+    for (size_t i = 0; i < n; i++) {
+        must(store_link_count(cluster_newest(), files[i].ino, &links));
+        for (size_t k = 0; k < i && links < 2; k++)
+            require(files[k].ino != files[i].ino, "%s and %s are two files with one inode number", files[k].name, files[i].name);
+    }
+}
+
 static void tell_scenes(const struct change *change)
 {
     const struct command *c = change->command;
@@ -156,9 +170,12 @@ static void tell_scenes(const struct change *change)
 
     if (c->kind == COMMAND_FILE_RENAME && (c->file.flags & FILE_LINK) != 0 && read_key(c->file.path2, &linked))
         mirror_exempt(linked.ino);
-    for (size_t i = 0; i < n_stages; i++)
+    for (size_t i = 0; i < n_stages; i++) {
+        if (stages[i].ready && c->kind == COMMAND_FILE_WRITE && (c->file.flags & FILE_CREATE) != 0)
+            check_numbers(stages[i].scene);
         if (stages[i].ready && stages[i].scene->changed != NULL)
             stages[i].scene->changed(change);
+    }
 }
 
 /* ---- programs ---- */
