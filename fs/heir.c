@@ -177,7 +177,7 @@ static struct inode *in_use(struct mount *m, struct inode *i)
     return i;
 }
 
-/* Returns a node that has a name of the same file, held, or NULL. The store forgets the last name of a file when it is exchanged. */
+/* Returns a node with a name of the same file, held, or NULL. The store forgets the last name of a file in an exchange. */
 static struct inode *known_name(const struct mount *m, const struct inode *i)
 {
     struct inode *other = NULL;

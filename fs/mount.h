@@ -436,7 +436,7 @@ int commit_append_buffer(struct mount *m, struct inode *i, struct buffer **ret_b
 void commit_drop_buffer(struct inode *i);
 /* The log has a change of the file that its buffer lacks. */
 void commit_overtake(struct inode *i);
-/* Returns whether the buffer may hide a later commit of another node, because the mount does not know yet that its own has ended. */
+/* Returns whether the buffer may hide a later commit of another node, because the outcome of its own commit is unknown. */
 bool commit_is_contended(const struct inode *i);
 /* Others have changed the file: the buffer is what it has now, with what was written here. */
 int commit_follow(struct mount *m, struct inode *i);
