@@ -27,7 +27,7 @@ bool ask_waits(struct ask *a, int64_t ticket);
 /* A callback's first line: the request has ended. */
 static inline void ask_done(struct ask *a)
 {
-    if (a->pending_bytes > 0)
+    if (a->pending_bytes > 0 && a->call != NULL) /* A call that has ended has given back all that it held. */
         grpc_give_back(a->call, BUDGET_PROPOSALS, SIZE_MAX);
     a->app->pending_bytes -= a->pending_bytes;
     a->pending_bytes = 0;

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -449,5 +450,40 @@ func ObserveUnread(t *testing.T, one, three *cluster.Cluster) {
 	}
 	if _, err := c.Delete(ctx, "/observed/leader"); err != nil && !errors.Is(err, io.EOF) {
 		t.Error(err)
+	}
+}
+
+// LockCanceled: a client gives up its call of Lock while the node has not answered the proposal of its key.
+func LockCanceled(t *testing.T) {
+	n := cluster.Start(t, cluster.Options{}).Nodes[0]
+	c := connect(t, n)
+	first, second := grant(t, c, 100), grant(t, c, 100)
+	node, sidecar := n.NodePID(), n.Child("quorumfs-grpc")
+	syscall.Kill(node, syscall.SIGSTOP)
+	defer syscall.Kill(node, syscall.SIGCONT)
+	ctx, cancel := context.WithCancel(within(t))
+	defer cancel()
+	ended := make(chan error, 1)
+	go func() {
+		_, err := lockCall(ctx, c, "/canceled", first)
+		ended <- err
+	}()
+	cluster.Until(t, "the proposal is under way", func() (bool, string) {
+		return len(ended) != 0 || metric(t, n, "quorumfs_grpc_pending_bytes") > 0, ""
+	})
+	cancel()
+	if err := <-ended; err == nil {
+		t.Fatal("the lock is granted although the node is stopped")
+	}
+	// The server answers a malformed call by itself, and only after it has read the cancellation.
+	if _, err := invoke(within(t), c, "/v3lockpb.Lock/Lock", []byte{0xff}); err == nil {
+		t.Fatal("a malformed call has succeeded")
+	}
+	syscall.Kill(node, syscall.SIGCONT)
+	if _, err := lockCall(within(t), c, "/canceled", second); err != nil {
+		t.Errorf("the next call of Lock: %v", err)
+	}
+	if n.Child("quorumfs-grpc") != sidecar {
+		t.Error("the API server was restarted")
 	}
 }

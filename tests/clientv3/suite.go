@@ -31,7 +31,7 @@ var Another bool
 // programs beside the client. With QUORUMFS_SOAK each version runs them.
 var ofTheServer = []string{"LongRange", "BigRange", "RangeStream", "Unimplemented", "Secure", "Health", "HTTP", "Metrics",
 	"WatchJoinsBusyFeed", "NeverReadsConnection", "NeverReadsStream", "Hashes", "Storm", "Etcdctl", "EtcdctlMore", "CompactPhysical", "NewestCompacted", "RangeOvertaken",
-	"AuthJWT", "Program", "Mount", "Quota", "Limits", "LargeValues", "Garbage"}
+	"AuthJWT", "Program", "Mount", "Quota", "Limits", "LargeValues", "Garbage", "LockCanceled"}
 
 func asked(name string) bool { return !Another || Soak() || !slices.Contains(ofTheServer, name) }
 
@@ -155,6 +155,7 @@ func Apart(t *testing.T) {
 		{"Limits", Limits},
 		{"LargeValues", LargeValues},
 		{"Garbage", Garbage},
+		{"LockCanceled", LockCanceled},
 	} {
 		if asked(c.name) {
 			t.Run(c.name, c.run)
