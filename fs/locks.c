@@ -417,8 +417,10 @@ static int compare_lock(void *ctx, const struct lock_op *lock, uint64_t token)
     return 0;
 }
 
+/* A request has a mark from the moment when it is proposed. It may have been granted before the answer that queues it is read. */
 void locks_compare(struct mount *m)
 {
-    if (m->locks.state == LOCKS_UP && !list_empty(&m->locks.waiters) && store_locks(m->read, compare_lock, m) < 0)
+    if (m->locks.state == LOCKS_UP && (m->locks.n_marks != 0 || !list_empty(&m->locks.waiters)) &&
+        store_locks(m->read, compare_lock, m) < 0)
         log_warn(&m->log, "cannot read the granted locks");
 }

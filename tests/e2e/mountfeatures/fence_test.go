@@ -2,9 +2,13 @@ package mountfeatures
 
 import (
 	"os"
+	"os/exec"
+	"strings"
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"quorumfs.test/e2e/cluster"
 )
 
 // lockHolder is the test's process with a lock on a mount of its own.
@@ -123,4 +127,34 @@ func TestWhatWasWrittenUnderALostLockIsDiscarded(t *testing.T) {
 		fails(t, "with a range left", unix.Mkdir(h.dir+"/new", 0o755), unix.EIO)
 		must(t, set(unix.F_UNLCK, 20, 10), unix.Mkdir(h.dir+"/new", 0o755))
 	}))
+}
+
+// The answer that a lock has to wait is late, and a compaction has taken the row of its grant before the mount could read it.
+func TestAGrantOutlivesItsRow(t *testing.T) {
+	n := nodes(t, 1).Nodes[0]
+	upgraded(t, n)
+	dir, line := mountBehindGates(t, n, ",lock_ttl=300")
+	shell(t, dir, "flock other true; echo > lock") // The mount has a lock session now.
+	holder := openWith(t, n.Mount+"/lock", unix.O_RDONLY)
+	must(t, holder.flock(unix.LOCK_EX))
+	cluster.Until(t, "the first lock is released", func() (bool, string) {
+		out := shell(t, n.Mount, "ls .quorumfs/locks | wc -l")
+		return out == "1\n", out
+	})
+	shell(t, dir, "cat .quorumfs/revision")
+	deliver, granted := line.postponeResults(), make(chan error, 1)
+	defer deliver()
+	go func() { granted <- exec.Command("flock", dir+"/lock", "true").Run() }()
+	cluster.Until(t, "the lock is queued", func() (bool, string) { return line.late.arrived.Load() > 0, "" })
+
+	front := frontEndOf(t, dir)
+	must(t, unix.Kill(front, unix.SIGSTOP))
+	defer unix.Kill(front, unix.SIGCONT)
+	must(t, holder.flock(unix.LOCK_UN))
+	ctl(t, n, "compact "+strings.TrimSpace(shell(t, n.Mount, "echo 1 > f; echo 2 > f; cat .quorumfs/revision")))
+	must(t, unix.Kill(front, unix.SIGCONT))
+	untilRead(t, dir, n)
+	deliver()
+	cluster.Until(t, "the waiter has the lock", func() (bool, string) { return len(granted) != 0, "" })
+	must(t, <-granted)
 }
