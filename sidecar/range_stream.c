@@ -30,7 +30,8 @@ struct range_stream {
     int64_t left;           /* kvs of the limit; INT64_MAX without one */
     int64_t count;          /* of the whole range */
     uint64_t total, sent;   /* bytes of the message */
-    size_t longest;         /* of the kvs that were measured, or of the chunks that were sent */
+    size_t longest;         /* of the kvs that were measured, or of those that a chunk has met */
+    bool needs_room;        /* The job has stopped before a kv that is longer than its reservation allows. */
     int64_t measured_left;  /* what left is at the begin of the second pass */
     struct bytes first_key;
     bool counts;   /* measuring also counts the range, since it looks at all of it */
@@ -178,6 +179,11 @@ static int on_kv(void *ctx, const struct kv *kv)
 {
     struct range_stream *s = ctx;
 
+    if (s->chunks && etcd_kv_size(kv) > s->longest + PIECE_SPARE_BYTES) { /* The next job begins with it. */
+        s->longest = etcd_kv_size(kv);
+        s->needs_room = s->stopped = true;
+        return 1;
+    }
     bytes_reset(&s->key); /* the smallest key behind this one */
     bytes_append(&s->key, kv->key);
     bytes_u8(&s->key, 0);
@@ -303,7 +309,7 @@ static int read_some(struct range_stream *s, struct store_read *r)
         return -ENOMEM;
     s->op.key = bytes_slice(&s->from);
     s->op.limit = 0; /* left does it */
-    s->stopped = false;
+    s->stopped = s->needs_room = false;
     if (s->left > 0)
         rc = (s->measuring ? store_range_lengths : store_range_each)(r, &s->op, on_kv, s, &emitted, &s->status);
     if (rc < 0 || s->status != STATUS_OK)
@@ -540,7 +546,6 @@ static void send_chunk(struct range_stream *s)
         struct grpc_call *call = s->call;
         bool last = s->at_end;
 
-        s->longest = s->piece.len > s->longest ? s->piece.len : s->longest;
         grpc_send_bytes(call, bytes_slice(&head), bytes_slice(&s->piece));
         bytes_reset(&s->piece);
         if (last)
@@ -570,6 +575,12 @@ static void stream_worked(uv_work_t *work, int status)
         grpc_finish(s->call, GRPC_INTERNAL, "quorumfs: reading the store failed");
     } else if (s->status != STATUS_OK) {
         grpc_finish_status(s->call, s->status);
+    } else if (s->needs_room) {
+        if (s->piece.len == 0) { /* A call that waits for room has no reservation. */
+            bytes_fini(&s->piece);
+            bytes_init(&s->piece);
+        }
+        start_job(s);
     } else if (s->chunks) {
         send_chunk(s);
     } else if (!s->measuring && s->sort != NULL && !s->at_end && s->piece.len < RANGE_PIECE_BYTES) {
